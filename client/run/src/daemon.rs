@@ -15,6 +15,7 @@ pub async fn start(layout: &ClusterLayout) -> Result<()> {
     drop(lock::try_acquire(layout)?); // the supervisor takes it again
     let ready = layout.run_dir().join("ready");
     files::remove_if_exists(&ready)?;
+    files::remove_if_exists(&layout.failure_file())?;
     files::remove_if_exists(&layout.progress_file())?;
     let log_path = layout.log_file("eggsrun");
     let log = OpenOptions::new()
@@ -39,18 +40,12 @@ pub async fn start(layout: &ClusterLayout) -> Result<()> {
         }
         if let Some(status) = child.try_wait().context("wait for the supervisor")? {
             drop(line);
-            let said = log_since(layout, begin);
-            let reason = said
-                .lines()
-                .rfind(|line| line.starts_with("eggsrun: cannot"))
-                .unwrap_or("");
-            match reason.strip_prefix("eggsrun: cannot start: ") {
-                Some(reason) => bail!("{reason}"),
-                None => bail!(
-                    "the supervisor ended ({status}): see {}",
-                    log_path.display()
-                ),
-            }
+            let reason = fs::read_to_string(layout.failure_file());
+            let unexplained = format!(
+                "the supervisor ended ({status}): see {}",
+                log_path.display()
+            );
+            bail!("{}", reason.unwrap_or(unexplained));
         }
         if let Ok(text) = fs::read_to_string(layout.progress_file()) {
             line.set(&text);

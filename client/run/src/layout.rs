@@ -83,6 +83,11 @@ impl ClusterLayout {
         self.run_dir().join("progress")
     }
 
+    /// Why a detached supervisor has failed, for the command that waits for it.
+    pub fn failure_file(&self) -> PathBuf {
+        self.run_dir().join("failure")
+    }
+
     /// Facts about the running cluster.
     pub fn state_file(&self) -> PathBuf {
         self.run_dir().join("current.json")

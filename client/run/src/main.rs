@@ -73,7 +73,16 @@ fn run(dir: PathBuf, cli: Cli) -> Result<u8> {
     runtime.block_on(async {
         match cli.command {
             None if cli.start.daemon => daemon::start(&layout).await?,
-            None => cluster::run_cluster(&layout, &cli.start).await?,
+            None => {
+                let ended = cluster::run_cluster(&layout, &cli.start).await;
+                if cli.start.detached
+                    && let Err(error) = &ended
+                {
+                    let _is_also_logged =
+                        std::fs::write(layout.failure_file(), format!("{error:#}"));
+                }
+                ended?
+            }
             Some(Command::Status { json }) => {
                 let format = if json {
                     status::OutputFormat::Json

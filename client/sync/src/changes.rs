@@ -4,12 +4,13 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 
+use eggs_client::fold_tree;
 use eggs_client::snapshot::{DigestDetail, MerkleDigest, TreeFingerprint};
 use eggs_proto::{DEPTH_MAX, InodeKind, Name};
 use futures::future::try_join_all;
 use tokio::sync::OnceCell;
 
-use crate::{DirectoryListing, NodeRef, SyncCause, TreeNode, join_name, walk_tree};
+use crate::{DirectoryListing, NodeRef, SyncCause, TreeNode, join_name};
 
 /// For more names, a listing is cheaper than their lookups.
 const LOOKUPS_MAX: usize = 32;
@@ -219,7 +220,7 @@ impl FormerContent {
             path: PathBuf::new(),
             node: self.old.clone(),
         };
-        walk_tree((top, Some(self.new.clone())), enter, async |(), _| Ok(())).await?;
+        fold_tree((top, Some(self.new.clone())), enter, async |(), _| Ok(())).await?;
         Ok(index.into_inner())
     }
 }

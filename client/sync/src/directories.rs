@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use eggs_client::fold_tree;
 use eggs_proto::{DEPTH_MAX, Name};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::OnceCell;
@@ -17,7 +18,7 @@ use crate::target::{self, ScratchDirectories, is_temporary, partial_name};
 use crate::top::{SyncRun, TRANSIT_MIB};
 use crate::{
     DirectoryListing, EntryAction, EntryPair, ExtraEntries, NodePlace, NodeRef, SyncCause,
-    SyncError, SyncTarget, TreeNode, join_name, list_changes, walk_tree,
+    SyncError, SyncTarget, TreeNode, join_name, list_changes,
 };
 
 /// A directory of the source with its copy.
@@ -103,7 +104,7 @@ impl SyncRun<'_> {
                 .push(dir);
             Ok(true)
         };
-        walk_tree(top, enter, leave).await?;
+        fold_tree(top, enter, leave).await?;
         self.sync_linked(linked.take()).await?;
         // The deepest ones come first, because a mode may close the way to them.
         for level in waiting.take().into_values().rev() {
@@ -367,7 +368,7 @@ impl SyncRun<'_> {
                 .tolerate(removed.map_err(Into::into), &entry.path)?
                 .is_some())
         };
-        if self.is_dry() || walk_tree(top, enter, leave).await? {
+        if self.is_dry() || fold_tree(top, enter, leave).await? {
             self.count_entry(EntryAction::Remove, &live, &path)?;
         }
         Ok(())

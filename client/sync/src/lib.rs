@@ -24,7 +24,6 @@ mod single_file;
 mod source;
 mod target;
 mod top;
-mod walk;
 
 pub use changes::{EntryPair, FormerContent, FormerEntry, list_changes};
 pub use error::{SyncCause, SyncError, SyncSide};
@@ -40,4 +39,3 @@ pub use single_file::CopiedFile;
 pub use source::{ContentChunk, ContentReader, has_same_content};
 pub use target::is_temporary;
 pub use top::{SyncTarget, check_nesting};
-pub use walk::walk_tree;

@@ -5,6 +5,7 @@ use std::pin::pin;
 
 use eggs_client::{
     Client, ClientError, EntryName, EntryPath, OptionalResult as _, Refusal, RenameEntry, Replace,
+    fold_tree,
 };
 use eggs_proto::{InodeId, Name};
 use futures::future::{Either, select};
@@ -13,7 +14,7 @@ use crate::SyncSide::{Source, Target};
 use crate::target::random_name;
 use crate::{
     ContentCheck, ContentReuse, ExtraEntries, OwnerRule, SyncCounts, SyncError, SyncTarget,
-    Synchronizer, TreeNode, join_name, walk_tree,
+    Synchronizer, TreeNode, join_name,
 };
 
 impl Synchronizer<'_> {
@@ -87,7 +88,7 @@ impl Synchronizer<'_> {
                 .await
                 .map_err(Target.failed_at(&path.join(&below)))
         };
-        walk_tree(
+        fold_tree(
             (PathBuf::new(), target, Some((source, None))),
             enter,
             async |(), _| Ok(()),

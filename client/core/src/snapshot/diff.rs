@@ -14,6 +14,7 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use super::REQUESTS_IN_FLIGHT;
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::fold_tree;
 
 /// How a directory of the new tree differs from the one at the same path in the old tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,8 +48,6 @@ struct OpenDiff {
     ancestors: Vec<InodeId>,
 }
 
-type Comparison<'a> = BoxFuture<'a, Result<(DirectoryDiff, Vec<OpenDiff>), ClientError>>;
-
 impl Client {
     /// Compares two frozen directories and all below them. Without an old one, all is new.
     ///
@@ -62,29 +61,23 @@ impl Client {
         old: Option<InodeId>,
         new: InodeId,
     ) -> impl Stream<Item = Result<DirectoryDiff, ClientError>> + Send + '_ {
-        let top: Comparison<'_> = Box::pin(async move {
+        let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
+        let comparison = async move {
             let old = match old {
                 Some(old) => Some(self.describe_one(old).await?),
                 None => None,
             };
             let new = self.describe_one(new).await?;
             let top = OpenDiff::new(Vec::new(), old, new, Vec::new());
-            self.compare_directories(top).await
-        });
-        let start = (FuturesUnordered::from_iter([top]), Vec::new());
-        let steps = stream::try_unfold(start, move |(mut running, mut open)| async move {
-            let Some((diff, mut children)) = running.try_next().await? else {
-                return Ok(None);
+            let enter = |open| async {
+                let (diff, children) = self.compare_directories(open).await?;
+                let _is_dropped_with_the_stream = sender.send(Ok(diff)).await;
+                Ok(((), children))
             };
-            open.append(&mut children);
-            while running.len() < REQUESTS_IN_FLIGHT
-                && let Some(next) = open.pop()
-            {
-                running.push(Box::pin(self.compare_directories(next)));
-            }
-            Ok(Some((diff, (running, open))))
-        });
-        steps.boxed()
+            fold_tree(top, enter, |(), _| async { Ok(()) }).await
+        };
+        let failure = stream::once(comparison).try_filter_map(|()| async { Ok(None) });
+        stream::select(stream::poll_fn(move |cx| receiver.poll_recv(cx)), failure).boxed()
     }
 
     /// Finds the entries that differ. Also returns the subdirectories of the new directory.

@@ -3,8 +3,8 @@
 //! **Invariant:** the digest of a directory is stored after those of its entries. So a tree whose
 //! top has a digest has all of them.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,7 @@ use eggs_proto::snapshot::{FROZEN_BATCH_MAX, MerkleDigest};
 use eggs_proto::{FileTime, InodeId, InodeKind, Name, ShardId, Xattr};
 use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
 
 use super::listing::check_complete;
 use super::merkle::kind_mode;
@@ -22,9 +23,9 @@ use super::{
     CHUNK_BYTES, ContentHasher, DigestDetail, FingerprintHasher, HashedEntry, REQUESTS_IN_FLIGHT,
     SnapshotProgress, full_mode, hash_bytes,
 };
-use crate::SeekTarget;
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::{SeekTarget, fold_tree};
 
 /// An interrupted computation loses the digests of at most this time.
 const STORE_PERIOD: Duration = Duration::from_secs(5);
@@ -36,49 +37,8 @@ type InodeHashes = (MerkleDigest, DigestDetail);
 /// Digests by the round in which they are stored. Within a round, each shard keeps their order.
 type DigestRounds = BTreeMap<usize, Vec<(InodeId, MerkleDigest, DigestDetail)>>;
 
-/// An entry of an open directory: its inode, and the position in it.
-type EntrySlot = (InodeId, usize);
-
-/// A frozen inode that lacks a digest, and the entry that waits for it.
-struct DigestJob {
-    inode: FrozenInode,
-    slot: Option<EntrySlot>,
-}
-
-enum JobResult {
-    Hashed(InodeHashes),
-    /// The content of the file is lost.
-    Unreadable(ClientError),
-    Listed(Vec<FrozenEntry>),
-}
-
-/// See [`HashedEntry`].
-struct OpenEntry {
-    name: Name,
-    ownership: [u32; 3],
-    mtime: FileTime,
-    xattrs: Vec<Xattr>,
-    link: Option<u64>,
-    hashes: Option<InodeHashes>,
-}
-
-/// A directory that waits for the digests of some entries.
-struct OpenDirectory {
-    entries: Vec<OpenEntry>,
-    missing: usize,
-    /// The first round in which its digest may be stored.
-    round: usize,
-    slot: Option<EntrySlot>,
-}
-
-/// The state of the walk. It goes depth first, so that few directories are open.
-#[derive(Default)]
-struct DigestWalk {
-    jobs: Vec<DigestJob>,
-    open: BTreeMap<InodeId, OpenDirectory>,
-    unstored: DigestRounds,
-    top: Option<MerkleDigest>,
-}
+/// The hashes of an inode and their round, or why a file at or below it cannot be read.
+type HashResult = Result<(InodeHashes, usize), ClientError>;
 
 impl Client {
     /// Returns the digest of a frozen directory, such as the root of a snapshot.
@@ -113,72 +73,61 @@ impl Client {
         if let Some(known) = inode.digest {
             return Ok(known);
         }
-        let mut walk = DigestWalk::default();
-        walk.jobs.push(DigestJob { inode, slot: None });
-        let walked = self.run_jobs(&mut walk, prefixes, progress).await;
-        let stored = self.store_digests(walk.unstored).await;
-        walked.and(stored)?;
-        walk.top.ok_or(ClientError::SnapshotDamaged { dir: root })
-    }
-
-    async fn run_jobs(
-        &self,
-        walk: &mut DigestWalk,
-        prefixes: &KnownPrefixes,
-        progress: &SnapshotProgress,
-    ) -> Result<(), ClientError> {
-        let mut outcome = Ok(());
-        let (mut running, mut stored) = (FuturesUnordered::new(), Instant::now());
+        let unstored = &Mutex::new(DigestRounds::new());
+        let open = &Mutex::new(BTreeSet::new());
+        let enter = |inode: FrozenInode| async move {
+            let (dir, mut entries) = (inode.attributes.inode, Vec::new());
+            if dir.is_directory() {
+                if !open.lock().insert(dir) {
+                    return Err(ClientError::SnapshotDamaged { dir }); // it contains itself
+                }
+                let listed = self.list_selection(dir, FrozenSelection::Digests);
+                entries = check_complete(&inode.attributes, listed.await?)?;
+            }
+            let below = entries.iter().filter_map(unhashed_inode).collect();
+            Ok(((inode, entries), below))
+        };
+        let leave = |(mut inode, entries): (FrozenInode, Vec<_>), below| async move {
+            let id = inode.attributes.inode;
+            inode.detail = *prefixes.get(&inode.source).unwrap_or(&inode.detail);
+            let result = match id.is_directory() {
+                true => hash_directory(id, &entries, below),
+                false => self.hash_leaf(&inode, progress).await?,
+            };
+            open.lock().remove(&id);
+            if let Ok(((digest, detail), round)) = result {
+                let mut rounds = unstored.lock();
+                rounds.entry(round).or_default().push((id, digest, detail));
+            }
+            Ok(result)
+        };
+        let mut walk = Box::pin(fold_tree(inode, enter, leave));
         loop {
-            while running.len() < REQUESTS_IN_FLIGHT
-                && let Some(mut job) = walk.jobs.pop()
-            {
-                if let Some(known) = prefixes.get(&job.inode.source) {
-                    job.inode.detail = *known;
-                }
-                running.push(self.run_job(job, progress));
-            }
-            match running.try_next().await? {
-                Some((job, JobResult::Listed(entries))) => walk.open_directory(&job, entries)?,
-                Some((job, JobResult::Hashed(digest))) => {
-                    walk.finish_inode(job.inode.attributes.inode, digest, job.slot);
-                }
-                Some((_, JobResult::Unreadable(error))) => outcome = Err(error),
-                None => return outcome,
-            }
-            if stored.elapsed() >= STORE_PERIOD {
-                let digests = std::mem::take(&mut walk.unstored);
-                self.store_digests(digests).await?;
-                stored = Instant::now();
+            let ended = tokio::time::timeout(STORE_PERIOD, &mut walk).await;
+            let digests = std::mem::take(&mut *unstored.lock());
+            self.store_digests(digests).await?;
+            if let Ok(result) = ended {
+                return result?.map(|((digest, _), _)| digest);
             }
         }
     }
 
-    async fn run_job(
+    async fn hash_leaf(
         &self,
-        job: DigestJob,
+        leaf: &FrozenInode,
         progress: &SnapshotProgress,
-    ) -> Result<(DigestJob, JobResult), ClientError> {
-        let attributes = job.inode.attributes;
-        let digest = match attributes.inode.kind() {
-            InodeKind::Directory => {
-                let listed = self.list_selection(attributes.inode, FrozenSelection::Digests);
-                let entries = check_complete(&attributes, listed.await?)?;
-                return Ok((job, JobResult::Listed(entries)));
-            }
-            InodeKind::File => match Box::pin(self.hash_content(&job.inode, progress)).await {
-                Err(error) if error.is_unreadable() => {
-                    return Ok((job, JobResult::Unreadable(error)));
-                }
+    ) -> Result<HashResult, ClientError> {
+        let hashes = if leaf.attributes.inode.kind() == InodeKind::Symlink {
+            let target = self.read_target(&leaf.attributes).await?;
+            (hash_bytes(&target), DigestDetail::None)
+        } else {
+            match Box::pin(self.hash_content(leaf, progress)).await {
+                Err(error) if error.is_unreadable() => return Ok(Err(error)),
                 hashed => hashed?,
-            },
-            InodeKind::Symlink => (
-                hash_bytes(&self.read_target(&attributes).await?),
-                DigestDetail::None,
-            ),
+            }
         };
         progress.hashed_files.fetch_add(1, Relaxed);
-        Ok((job, JobResult::Hashed(digest)))
+        Ok(Ok((hashes, 0)))
     }
 
     async fn hash_content(
@@ -234,116 +183,55 @@ impl Client {
     }
 }
 
-impl DigestWalk {
-    fn open_directory(
-        &mut self,
-        job: &DigestJob,
-        listed: Vec<FrozenEntry>,
-    ) -> Result<(), ClientError> {
-        let dir = job.inode.attributes.inode;
-        let Entry::Vacant(place) = self.open.entry(dir) else {
-            return Err(ClientError::SnapshotDamaged { dir }); // it contains itself
-        };
-        let open = place.insert(OpenDirectory {
-            entries: Vec::with_capacity(listed.len()),
-            missing: 0,
-            round: 0,
-            slot: job.slot,
-        });
-        for (at, entry) in listed.into_iter().enumerate() {
-            let inode = match entry.details {
-                EntryDetails::Whole(inode) => *inode,
-                EntryDetails::Hashed {
-                    uid,
-                    gid,
-                    mtime,
-                    mode,
-                    digest,
-                } => {
-                    open.entries.push(OpenEntry {
-                        name: entry.name,
-                        ownership: [kind_mode(entry.inode.kind(), mode), uid, gid],
-                        mtime,
-                        xattrs: Vec::new(),
-                        link: None,
-                        hashes: Some((digest, DigestDetail::None)),
-                    });
-                    continue;
-                }
-                EntryDetails::Elsewhere => return Err(ClientError::SnapshotDamaged { dir }),
-            };
-
-            let is_file = !inode.attributes.inode.is_directory();
-            let digest = inode.digest;
-            let own = inode.attributes;
-            open.entries.push(OpenEntry {
-                name: entry.name,
-                ownership: [full_mode(&own), own.uid, own.gid],
-                mtime: own.mtime,
-                xattrs: inode.xattrs.clone(),
-                link: (is_file && own.links > 1).then(|| inode.source.get()),
-                hashes: digest.map(|digest| (digest, inode.detail)),
-            });
-            if digest.is_none() {
-                open.missing += 1;
-                let slot = Some((dir, at));
-                self.jobs.push(DigestJob { inode, slot });
-            }
-        }
-        if let Some((digest, slot, _)) = self.close_if_complete(dir) {
-            self.finish_inode(dir, digest, slot);
-        }
-        Ok(())
+fn unhashed_inode(entry: &FrozenEntry) -> Option<FrozenInode> {
+    match &entry.details {
+        EntryDetails::Whole(inode) => inode.digest.is_none().then(|| (**inode).clone()),
+        EntryDetails::Hashed { .. } | EntryDetails::Elsewhere => None,
     }
+}
 
-    /// Notes a digest, and those of the directories above that only waited for it.
-    fn finish_inode(
-        &mut self,
-        mut inode: InodeId,
-        mut digest: InodeHashes,
-        mut slot: Option<EntrySlot>,
-    ) {
-        let mut round = 0;
-        loop {
-            self.unstored
-                .entry(round)
-                .or_default()
-                .push((inode, digest.0, digest.1));
-            let Some((dir, at)) = slot else { break };
-            if let Some(open) = self.open.get_mut(&dir) {
-                open.entries[at].hashes = Some(digest);
-                open.missing -= 1;
-                open.round = open
-                    .round
-                    .max(round + usize::from(inode.shard() != dir.shard()));
-            }
-            let Some(closed) = self.close_if_complete(dir) else {
-                return;
-            };
-            (inode, (digest, slot, round)) = (dir, closed);
-        }
-        self.top = Some(digest.0);
-    }
-
-    /// Returns the digest of a complete directory, the entry that waits for it, and its round.
-    fn close_if_complete(
-        &mut self,
-        dir: InodeId,
-    ) -> Option<(InodeHashes, Option<EntrySlot>, usize)> {
-        self.open.get(&dir).filter(|open| open.missing == 0)?;
-        let (closed, mut hasher) = (self.open.remove(&dir)?, FingerprintHasher::default());
-        for entry in closed.entries {
-            let (digest, detail) = entry.hashes?;
-            hasher.add_entry(HashedEntry {
-                name: entry.name.as_bytes(),
-                ownership: entry.ownership,
-                mtime: entry.mtime,
-                xattrs: &entry.xattrs,
-                link: entry.link,
+/// `below` has the results of the entries that lacked a digest.
+fn hash_directory(dir: InodeId, entries: &[FrozenEntry], below: Vec<HashResult>) -> HashResult {
+    let (mut hasher, mut below, mut round) = (FingerprintHasher::default(), below.into_iter(), 0);
+    for entry in entries {
+        hasher.add_entry(match entry.details {
+            EntryDetails::Hashed {
+                uid,
+                gid,
+                mtime,
+                mode,
                 digest,
-                detail,
-            });
-        }
-        Some((hasher.finish(), closed.slot, closed.round))
+            } => HashedEntry {
+                name: entry.name.as_bytes(),
+                ownership: [kind_mode(entry.inode.kind(), mode), uid, gid],
+                mtime,
+                xattrs: &[],
+                link: None,
+                digest,
+                detail: DigestDetail::None,
+            },
+            EntryDetails::Whole(ref inode) => {
+                let own = inode.attributes;
+                let (digest, detail) = match inode.digest {
+                    Some(digest) => (digest, inode.detail),
+                    None => {
+                        let (hashes, after) = below.next().expect("each child has a result")?;
+                        round = round.max(after + usize::from(own.inode.shard() != dir.shard()));
+                        hashes
+                    }
+                };
+                HashedEntry {
+                    name: entry.name.as_bytes(),
+                    ownership: [full_mode(&own), own.uid, own.gid],
+                    mtime: own.mtime,
+                    xattrs: &inode.xattrs,
+                    link: (!own.inode.is_directory() && own.links > 1).then(|| inode.source.get()),
+                    digest,
+                    detail,
+                }
+            }
+            EntryDetails::Elsewhere => return Err(ClientError::SnapshotDamaged { dir }),
+        });
     }
+    Ok((hasher.finish(), round))
 }

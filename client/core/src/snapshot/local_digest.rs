@@ -1,8 +1,4 @@
 //! The digest of a tree on a local file system.
-//!
-//! One walk visits the entries in the order of the digest, and other threads hash the files.
-//!
-//! **Invariant:** memory holds only the listings of the directories on the current path.
 
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -16,34 +12,17 @@ use std::sync::atomic::Ordering;
 use eggs_proto::snapshot::MerkleDigest;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use rustix::fs::{Mode, OFlags};
+use tokio::task::spawn_blocking;
 
 use super::{
     CHUNK_BYTES, ContentHasher, DigestDetail, DirectoryHasher, SnapshotProgress, hash_bytes,
 };
+use crate::fold_tree;
 use crate::tree::{PathContext as _, PathError};
-
-/// Most files that are read concurrently.
-const IN_FLIGHT: usize = 32;
 
 struct LocalEntry {
     path: PathBuf,
     metadata: Metadata,
-}
-
-/// One step of the walk. `D` is the digest, once it is computed.
-enum WalkStep<D> {
-    /// The entries of a directory follow.
-    Enter,
-    /// An entry that is no directory.
-    Leaf(LocalEntry, D),
-    /// The directory has no more entries.
-    Leave(LocalEntry),
-}
-
-/// A depth-first walk. Each level has a directory, and its remaining entries in reverse order.
-struct LocalWalk {
-    top: Option<LocalEntry>,
-    levels: Vec<(LocalEntry, Vec<LocalEntry>)>,
 }
 
 /// Computes the digest of a local directory or file, as a snapshot of it would have it. Follows no
@@ -60,66 +39,26 @@ pub async fn digest_local(
         true => path.to_owned(),
         false => path.canonicalize().with_path("read", path)?,
     };
-    let walk = LocalWalk {
-        top: Some(LocalEntry { path, metadata }),
-        levels: Vec::new(),
+    let enter = |entry: LocalEntry| async {
+        let below = entry.metadata.is_dir().then(|| entry.list_sorted());
+        Ok((entry, below.transpose()?.unwrap_or_default()))
     };
-    let steps = stream::iter(walk).map(|step| hash_step(step, progress.clone()));
-    let (mut steps, mut open) = (steps.buffered(IN_FLIGHT), Vec::new());
-    loop {
-        let step = steps.try_next().await?;
-        let (entry, digest) = match step.expect("the last step is that of the top") {
-            WalkStep::Enter => {
-                open.push(DirectoryHasher::new());
-                continue;
+    let leave = |entry: LocalEntry, below: Vec<(LocalEntry, MerkleDigest)>| async {
+        if entry.metadata.is_dir() {
+            let mut hasher = DirectoryHasher::new();
+            for (child, digest) in below {
+                hasher.add_entry(child.name(), child.metadata.mode(), digest);
             }
-            WalkStep::Leaf(entry, digest) => (entry, digest),
-            WalkStep::Leave(entry) => (entry, open.pop().expect("it was entered").finish()),
-        };
-        match open.last_mut() {
-            Some(parent) => parent.add_entry(entry.name(), entry.metadata.mode(), digest),
-            None => return Ok(digest),
+            return Ok((entry, hasher.finish()));
         }
-    }
-}
-
-async fn hash_step(
-    step: Result<WalkStep<()>, PathError>,
-    progress: Arc<SnapshotProgress>,
-) -> Result<WalkStep<MerkleDigest>, PathError> {
-    let entry = match step? {
-        WalkStep::Enter => return Ok(WalkStep::Enter),
-        WalkStep::Leave(entry) => return Ok(WalkStep::Leave(entry)),
-        WalkStep::Leaf(entry, ()) => entry,
-    };
-    let path = entry.path.clone();
-    let hashing = tokio::task::spawn_blocking(move || {
-        let digest = entry.hash_leaf(&progress)?;
+        let (path, shared) = (entry.path.clone(), progress.clone());
+        let hashing = spawn_blocking(move || entry.hash_leaf(&shared).map(|it| (entry, it)));
+        let hashed = hashing.await.unwrap_or_else(|lost| Err(lost.into()));
         progress.hashed_files.fetch_add(1, Ordering::Relaxed);
-        Ok(WalkStep::Leaf(entry, digest))
-    });
-    let hashed = hashing
-        .await
-        .unwrap_or_else(|lost| Err(io::Error::from(lost)));
-    hashed.with_path("read", path)
-}
-
-impl Iterator for LocalWalk {
-    type Item = Result<WalkStep<()>, PathError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let next = self.top.take();
-        let Some(entry) = next.or_else(|| self.levels.last_mut()?.1.pop()) else {
-            return self.levels.pop().map(|(dir, _)| Ok(WalkStep::Leave(dir)));
-        };
-        if !entry.metadata.is_dir() {
-            return Some(Ok(WalkStep::Leaf(entry, ())));
-        }
-        Some(entry.list_backwards().map(|entries| {
-            self.levels.push((entry, entries));
-            WalkStep::Enter
-        }))
-    }
+        hashed.with_path("read", path)
+    };
+    let top = LocalEntry { path, metadata };
+    Ok(fold_tree(top, enter, leave).await?.1)
 }
 
 impl LocalEntry {
@@ -127,8 +66,8 @@ impl LocalEntry {
         self.path.file_name().unwrap_or_default().as_bytes()
     }
 
-    /// Lists this directory, with the largest sort key first.
-    fn list_backwards(&self) -> Result<Vec<Self>, PathError> {
+    /// Lists this directory in the order of the digest.
+    fn list_sorted(&self) -> Result<Vec<Self>, PathError> {
         let mut entries = Vec::new();
         for entry in fs::read_dir(&self.path).with_path("list", &self.path)? {
             let entry = entry.with_path("list", &self.path)?;
@@ -140,7 +79,6 @@ impl LocalEntry {
             let suffix: &[u8] = if entry.metadata.is_dir() { b"/" } else { b"" };
             [entry.name(), suffix].concat()
         });
-        entries.reverse();
         Ok(entries)
     }
 

@@ -4,6 +4,7 @@
 //! After an interruption, the same call finishes the remaining work.
 
 mod error;
+mod fold;
 mod remove;
 mod streams;
 mod undelete;
@@ -11,6 +12,7 @@ mod undelete_path;
 mod walk;
 
 pub use error::{OptionalResult, PathCause, PathContext, PathError};
+pub use fold::fold_tree;
 pub use remove::{EntryPath, RemovalCounts};
 pub use undelete::{RunMode, TreeOptions, Undeleted, push_if_newest};
 pub(crate) use walk::WalkPosition;

@@ -1,6 +1,6 @@
-//! Recursive removal. It descends depth first, into a batch of directories at a time.
+//! Recursive removal.
 //!
-//! **Invariant:** memory grows with the depth of the tree, not with the number of its entries.
+//! **Invariant:** a listing pauses for its subdirectories, so a wide directory needs little memory.
 
 use std::ffi::OsStr;
 use std::mem::take;
@@ -16,8 +16,9 @@ use tokio::sync::Semaphore;
 
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::fold_tree;
 
-/// Most concurrent listings, and most concurrent removals.
+/// Most files that are unlinked at once.
 const IN_FLIGHT: usize = 64;
 /// Entries per request. A listing pauses once it has found this many subdirectories.
 const PAGE_ENTRIES: u32 = 512;
@@ -107,60 +108,41 @@ struct PendingDirectory {
     after: Option<DirectoryCursor>,
 }
 
-/// The known directories at one depth.
-#[derive(Default)]
-struct RemovalLevel {
-    pending: Vec<PendingDirectory>,
-    /// Completely listed directories. They are empty once the level below is done.
-    listed: Vec<EntryPath>,
-}
-
 impl<F: Fn(&Path, ClientError) -> Result<(), ClientError>> TreeRemoval<'_, F> {
     async fn remove_content(&self, entry: EntryPath, inode: InodeId) -> Result<(), ClientError> {
-        let (mut levels, after) = (vec![RemovalLevel::default()], None);
-        levels[0].pending.push(PendingDirectory {
-            entry,
-            inode,
-            after,
-        });
-        while let Some(mut level) = levels.pop() {
+        let enter = |dir: PendingDirectory| async move {
             // The caller removes the top directory.
-            if !levels.is_empty() {
-                self.remove_directories(take(&mut level.listed)).await?;
-            }
-            if level.pending.is_empty() {
-                continue;
-            }
-            let first = level.pending.len().saturating_sub(IN_FLIGHT);
-            let mut batch = level.pending.split_off(first);
-            let found = try_join_all(batch.iter_mut().map(|dir| self.unlink_files(dir))).await?;
-            for dir in batch {
-                match dir.after {
-                    Some(_) => level.pending.push(dir),
-                    None => level.listed.push(dir.entry),
-                }
-            }
-            let (pending, listed) = (found.into_iter().flatten().collect(), Vec::new());
-            levels.extend([level, RemovalLevel { pending, listed }]);
-        }
-        Ok(())
-    }
-
-    async fn remove_directories(&self, entries: Vec<EntryPath>) -> Result<(), ClientError> {
-        let removals = entries.into_iter().map(|entry| async move {
+            let removes = dir.after.is_none() && dir.inode != inode;
+            Ok((
+                removes.then(|| dir.entry.clone()),
+                self.unlink_files(dir).await?,
+            ))
+        };
+        let leave = |entry: Option<EntryPath>, _| async move {
+            let Some(entry) = entry else { return Ok(()) };
             match self.client.remove_directory(entry.dir, &entry.name).await {
                 // Either a failure below it was reported, or the next round empties it.
                 Err(ClientError::Refused(Refusal::NotEmpty | Refusal::HasSnapshots)) => Ok(()),
                 removed => self.record_result(&entry, removed),
             }
-        });
-        try_join_all(removals).await.map(drop)
+        };
+        fold_tree(
+            PendingDirectory {
+                entry,
+                inode,
+                after: None,
+            },
+            enter,
+            leave,
+        )
+        .await
     }
 
-    /// Unlinks files and symlinks until the listing ends or pauses. Returns the subdirectories.
+    /// Unlinks files and symlinks until the listing ends or pauses. Returns the subdirectories,
+    /// and the rest of a paused listing.
     async fn unlink_files(
         &self,
-        parent: &mut PendingDirectory,
+        mut parent: PendingDirectory,
     ) -> Result<Vec<PendingDirectory>, ClientError> {
         let (dir, mut below) = (parent.inode, Vec::new());
         loop {
@@ -202,6 +184,7 @@ impl<F: Fn(&Path, ClientError) -> Result<(), ClientError>> TreeRemoval<'_, F> {
             let removals = removals.buffer_unordered(IN_FLIGHT);
             removals.try_collect::<()>().await?;
             if parent.after.is_none() || below.len() >= PAGE_ENTRIES as usize {
+                below.extend(parent.after.is_some().then_some(parent));
                 return Ok(below);
             }
         }

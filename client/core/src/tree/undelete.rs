@@ -3,7 +3,7 @@
 //! A removed directory has no entries, only old versions. So the client restores the directory
 //! first and then its content. For each free name it takes the version that was removed last. It
 //! leaves out drafts that were set aside, because the tree never had them.
-//! It restores many names of one directory concurrently, and reports failures without stopping.
+//! It restores many names concurrently, and reports failures without stopping.
 //!
 //! **Invariant:** the client never replaces an existing name.
 
@@ -12,13 +12,12 @@ use std::collections::BTreeMap;
 use eggs_proto::shard::{OldVersion, Replace};
 use eggs_proto::{InodeId, Name, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
 
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::fold_tree;
 use crate::namespace::{is_kept, was_shown};
-
-/// Number of names to restore concurrently.
-const IN_FLIGHT: usize = 32;
 
 /// Whether to change anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,13 +48,8 @@ pub struct TreeOptions {
     pub intent: RunMode,
 }
 
-/// What a directory has, and what can be restored into it.
-struct DirectoryContent {
-    /// The newest version of each free name, ordered by hash and name.
-    versions: Vec<OldVersion>,
-    /// Existing subdirectories.
-    directories: BTreeMap<Name, InodeId>,
-}
+/// An inode and its path. If it is removed, also its directory and its version there.
+type RestoreJob = (InodeId, Vec<u8>, Option<(InodeId, OldVersion)>);
 
 impl Client {
     /// Restores the deleted content of a directory and of everything below it.
@@ -63,57 +57,48 @@ impl Client {
     /// Calls `report` with the result of each version.
     ///
     /// # Errors
-    /// The last error of listing a directory, after everything else was restored. A retry is safe.
+    /// The first error of listing a directory, after everything else was restored. A retry is safe.
     pub async fn undelete_tree(
         &self,
         dir: InodeId,
         options: TreeOptions,
-        mut report: impl FnMut(Undeleted),
+        report: impl FnMut(Undeleted),
     ) -> Result<(), ClientError> {
-        let mut todo = vec![(dir, Vec::new())];
-        let mut failed = Ok(());
-        while let Some((dir, path)) = todo.pop() {
-            let inside = match self.find_restorable(dir, options.deleted_after).await {
-                Ok(inside) => inside,
-                Err(error) => {
-                    failed = Err(error);
-                    continue;
-                }
-            };
-            for (name, dir) in inside.directories {
-                todo.push((dir, join_path(&path, &name)));
-            }
-            let each = inside.versions.into_iter().map(|version| async {
+        let report = &Mutex::new(report);
+        let enter = |(inode, path, removed): RestoreJob| async move {
+            if let Some((dir, version)) = removed {
+                let name = &version.key.name;
                 let outcome = match options.intent {
                     RunMode::Plan => Ok(()),
-                    RunMode::Do => {
-                        let name = version.key.name.clone();
-                        self.undelete(dir, &version, &name, Replace::Never).await
-                    }
+                    RunMode::Do => self.undelete(dir, &version, name, Replace::Never).await,
                 };
-                (version, outcome)
-            });
-            let mut done = stream::iter(each).buffer_unordered(IN_FLIGHT);
-            while let Some((version, outcome)) = done.next().await {
-                let path = join_path(&path, &version.key.name);
-                if outcome.is_ok() && version.inode.is_directory() {
-                    todo.push((version.inode, path.clone()));
-                }
-                report(Undeleted {
-                    path,
+                let descends = outcome.is_ok() && inode.is_directory();
+                report.lock()(Undeleted {
+                    path: path.clone(),
                     version,
                     outcome,
                 });
+                if !descends {
+                    return Ok::<_, ClientError>((Ok(()), Vec::new()));
+                }
             }
-        }
-        failed
+            let found = self.find_restorable(inode, &path, options.deleted_after);
+            Ok(match found.await {
+                Ok(jobs) => (Ok(()), jobs),
+                Err(error) => (Err(error), Vec::new()),
+            })
+        };
+        let leave = |own, below: Vec<_>| async { Ok(below.into_iter().fold(own, Result::and)) };
+        fold_tree((dir, Vec::new(), None), enter, leave).await?
     }
 
+    /// Returns the newest version of each free name, and the existing subdirectories.
     async fn find_restorable(
         &self,
         dir: InodeId,
+        path: &[u8],
         since: Option<Time>,
-    ) -> Result<DirectoryContent, ClientError> {
+    ) -> Result<Vec<RestoreJob>, ClientError> {
         let entries = self.stream_entries(dir);
         let names = entries.map_ok(|entry| (entry.name, entry.dentry.inode));
         let mut names: BTreeMap<Name, InodeId> = names.try_collect().await?;
@@ -125,10 +110,12 @@ impl Client {
             }
         }
         names.retain(|_, inode| inode.is_directory());
-        Ok(DirectoryContent {
-            versions,
-            directories: names,
-        })
+        let removed =
+            |old: OldVersion| (old.inode, join_path(path, &old.key.name), Some((dir, old)));
+        let existing = names
+            .iter()
+            .map(|(name, inode)| (*inode, join_path(path, name), None));
+        Ok(versions.into_iter().map(removed).chain(existing).collect())
     }
 }
 

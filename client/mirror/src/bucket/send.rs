@@ -5,13 +5,13 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use eggs_client::fold_tree;
 use eggs_client::snapshot::{
     CHUNK_BYTES, ContentHasher, DigestDetail, MerkleDigest, TreeFingerprint, hash_bytes,
 };
 use eggs_proto::{DEPTH_MAX, InodeKind, Name};
 use eggs_sync::{
     ContentReader, FormerContent, NodeRef, SyncCause, SyncError, SyncSide, TreeNode, join_name,
-    walk_tree,
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
@@ -151,7 +151,7 @@ impl TreeSender<'_> {
             let stored = body.map(|body| dir.to_stored(body));
             Ok((dir.name, stored))
         };
-        Ok(Box::pin(walk_tree(
+        Ok(Box::pin(fold_tree(
             SentEntry {
                 path: ".".into(),
                 name: None,

@@ -6,9 +6,10 @@ use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use eggs_client::fold_tree;
 use eggs_client::snapshot::{ContentHasher, DigestDetail, hash_bytes};
 use eggs_proto::{DEPTH_MAX, InodeKind};
-use eggs_sync::{ContentReader, SyncCause, SyncSide, join_name, walk_tree};
+use eggs_sync::{ContentReader, SyncCause, SyncSide, join_name};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::format::{BlobAddress, ObjectId, StoredNode, encode_value};
@@ -144,7 +145,7 @@ impl<'a> BucketSurvey<'a> {
             Ok((name, self.finish_node(&dir, damage)))
         };
         let (top, mut damage) = (Path::new("."), TreeDamage::default());
-        let walked = Box::pin(walk_tree((top.into(), root.clone(), 0), enter, leave)).await;
+        let walked = Box::pin(fold_tree((top.into(), root.clone(), 0), enter, leave)).await;
         damage.add_below(top, &walked.map_err(SyncSide::Source.failed_at(top))?.1);
         Ok(damage)
     }

@@ -6,11 +6,12 @@
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 
+use eggs_client::fold_tree;
 use eggs_proto::Name;
 use eggs_sync::SyncSide::{Source, Target};
 use eggs_sync::{
     EntryPair, NodeRef, SyncCause, TreeNode, has_same_content, is_temporary, join_name,
-    list_changes, walk_tree,
+    list_changes,
 };
 
 use crate::error::{MirrorResult, is_lost_entry};
@@ -101,7 +102,7 @@ pub(super) async fn inspect_tree(
         }
         MirrorResult::Ok(((), below))
     };
-    walk_tree((PathBuf::new(), base, live), enter, async |(), _| Ok(())).await?;
+    fold_tree((PathBuf::new(), base, live), enter, async |(), _| Ok(())).await?;
     Ok(match (foreign.take(), has_changed.get()) {
         (Some(path), _) => TreeState::Foreign(path),
         (None, true) => TreeState::Interrupted,

@@ -1,8 +1,8 @@
 //! Reads all state files back from the disk, past the caches of RocksDB and the kernel.
 //!
 //! It opens the files a second time, read-only. Meanwhile the main store compacts and deletes
-//! files, which looks like damage to a second reader. So a block counts as damaged only if its
-//! checksum is wrong twice.
+//! files, which looks like damage to a second reader. But a deleted file is missing only once,
+//! because the next manifest does not name it. So only the same corruption twice counts as damage.
 
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -13,6 +13,7 @@ use rocksdb::{BlockBasedOptions, Cache, DB, Error, IteratorMode, Options, ReadOp
 use super::PAUSE_FACTOR;
 use crate::fatal::FatalFault;
 use crate::node::NodeInner;
+use crate::storage::kv::is_corruption;
 
 /// The reader pauses after this many bytes.
 const PIECE_BYTES: usize = 1 << 20;
@@ -64,16 +65,14 @@ fn can_be_rebuilt(node: &NodeInner) -> bool {
 
 /// Reads all files, and damaged ones twice. Returns false if the node was dropped.
 fn read_twice(node: &Weak<NodeInner>, dir: &Path) -> bool {
-    let mut before: Option<String> = None;
+    let mut before: Option<Error> = None;
     loop {
         match read_all(node, dir) {
             Ok(()) => return true,
             Err(ReadStop::Gone) => return false,
             Err(ReadStop::Failed(error)) => {
-                let error = error.to_string();
-                // A file that a compaction has just removed is "corruption" for RocksDB, too.
-                if !error.contains("checksum mismatch") {
-                    tracing::debug!(error, "the state files were not reread");
+                if !is_corruption(&error) {
+                    tracing::debug!(%error, "the state files were not reread");
                     return true;
                 }
                 if before.as_ref() != Some(&error) {
@@ -90,7 +89,7 @@ fn read_twice(node: &Weak<NodeInner>, dir: &Path) -> bool {
                     return false;
                 }
                 tracing::error!(
-                    error,
+                    %error,
                     "the state is damaged, but too few replicas exist to rebuild it; intact rows are still served"
                 );
                 return true;
