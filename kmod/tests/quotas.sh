@@ -15,6 +15,7 @@ set_quotas() {
 		guest "mkdir -p /mnt/quotas/{here,there} && $mounter /mnt/quotas/here && $mounter /mnt/quotas/there"
 }
 check "set quotas, and mount twice" set_quotas
+check "df shows the quota" guest 'test "$(stat -fc "%b %a" /mnt/quotas/here/quotas/open_files_count/below)" = "25 25"'
 for case in "${cases[@]}" open_refuses_a_file_too_many; do
 	check "${case//_/ }" guest "python3 $here/tests/hosts.py /mnt/quotas/{here,there}/quotas/$case/below $case"
 done

@@ -387,9 +387,9 @@ static ssize_t eggsfs_write(struct kiocb *iocb, struct iov_iter *from)
 	struct file *file = iocb->ki_filp;
 	struct eggsfs_draft *draft = joined_draft(file);
 	struct inode *inode = file_inode(file);
-	ssize_t done = 0;
+	ssize_t done = eggsfs_check_locks(inode);
 
-	if (!draft)
+	if (!done && !draft)
 		done = iocb->ki_flags & IOCB_APPEND ? allow_append(file) : -EROFS;
 	if (done)
 		return done;
@@ -429,18 +429,19 @@ static loff_t eggsfs_seek(struct file *file, loff_t offset, int whence)
 /* Only a draft has bytes that are not durable. */
 static int eggsfs_sync(struct file *file, loff_t start, loff_t end, int datasync)
 {
-	return eggsfs_draft_show_written(file_inode(file));
+	return eggsfs_check_locks(file_inode(file)) ?: eggsfs_draft_show_written(file_inode(file));
 }
 
 static int eggsfs_flush(struct file *file, fl_owner_t owner)
 {
 	struct eggsfs_handle *handle = file->private_data;
 	struct eggsfs_draft *draft = joined_draft(file);
+	int lost = eggsfs_check_locks(file_inode(file));
 
 	if (draft)
-		return eggsfs_draft_flush(draft, file, owner);
+		return eggsfs_draft_flush(draft, file, owner) ?: lost;
 	if (!handle->has_appended_to_draft || eggsfs_is_dying())
-		return 0;
+		return lost;
 	handle->has_appended_to_draft = false;
 	return eggsfs_sync(file, 0, LLONG_MAX, 0);
 }

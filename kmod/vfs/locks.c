@@ -26,6 +26,8 @@ struct eggsfs_locks {
 	u64 file;
 	bool is_renewed;
 	bool is_unsure; /* the shard may have other ranges than these */
+	bool is_lost; /* they have expired, and programs still hold them */
+	unsigned long confirmed; /* when the shard last took them, in jiffies */
 	u32 count;
 	struct wire_lock_range *ranges; /* that the shard has; NULL if there are none */
 };
@@ -83,17 +85,37 @@ static int gather(struct inode *inode, const struct file_lock *wanted,
 	return fits && (!wanted || add_lock(ranges, count, wanted)) ? 0 : -ENOLCK;
 }
 
+/* Otherwise a shard without these locks has only ended them on an earlier request. */
+static bool is_overdue(const struct eggsfs_locks *locks)
+{
+	return time_after(jiffies, locks->confirmed + 2 * msecs_to_jiffies(EGGS_LOCK_RENEW_MS));
+}
+
 static int send(struct eggsfs_locks *locks, const struct wire_lock_range *ranges, u32 count)
 {
 	struct eggsfs *fs = eggsfs_of(locks->inode->i_sb);
-	bool continues = locks->count && count;
-	int err = eggsfs_set_locks(fs, locks->file, locks->client, continues, ranges, count);
+	bool continues = locks->count && (count || is_overdue(locks));
+	int err;
 
+	if (locks->is_lost)
+		return -ENOLCK;
+	err = eggsfs_set_locks(fs, locks->file, locks->client, continues, ranges, count);
+	if (!err)
+		locks->confirmed = jiffies;
 	if (err != -ESTALE)
 		return err;
 	pr_warn_ratelimited("eggsfs: locks of inode %llu expired: other hosts may have had them\n",
 			    locks->file);
-	return eggsfs_set_locks(fs, locks->file, locks->client, false, ranges, count);
+	WRITE_ONCE(locks->is_lost, true);
+	return -ENOLCK;
+}
+
+/* As in NFS version 4, programs cannot go on writing a file whose locks have expired. */
+int eggsfs_check_locks(struct inode *inode)
+{
+	struct eggsfs_locks *locks = READ_ONCE(eggsfs_inode_of(inode)->locks);
+
+	return locks && READ_ONCE(locks->is_lost) ? -EIO : 0;
 }
 
 /* Tells the shard the locks of this host and @wanted, unless it has just these. */
@@ -146,6 +168,7 @@ static void renew(struct work_struct *work)
 		kvfree(locks->ranges);
 		locks->ranges = NULL;
 		locks->count = 0;
+		WRITE_ONCE(locks->is_lost, false);
 	}
 	mutex_unlock(&locks->lock);
 	if (!is_renewed)
@@ -158,6 +181,10 @@ static void finish(struct eggsfs_locks *locks)
 	struct workqueue_struct *later = eggsfs_of(locks->inode->i_sb)->later;
 	bool is_urgent = locks->is_unsure || !has_local_locks(locks->inode);
 
+	if (locks->is_lost && !has_local_locks(locks->inode)) {
+		WRITE_ONCE(locks->is_lost, false);
+		locks->count = 0;
+	}
 	if (!locks->is_renewed) {
 		locks->is_renewed = true;
 		ihold(locks->inode);
@@ -219,6 +246,8 @@ static int unlock(struct file *file, struct file_lock *lock)
 		locks->is_unsure = true;
 	else
 		tell_shard(locks, NULL);
+	if (locks->is_lost)
+		err = -ENOLCK;
 	finish(locks);
 	return err;
 }

@@ -62,6 +62,7 @@ static void eggsfs_evict_inode(struct inode *inode)
 static int eggsfs_statfs(struct dentry *dentry, struct kstatfs *stat)
 {
 	struct eggs_cluster *cluster = &eggsfs_of(dentry->d_sb)->cluster;
+	struct dentry *dir = d_is_dir(dentry) ? dget(dentry) : dget_parent(dentry);
 	struct eggs_map *map;
 
 	eggs_map_refresh(cluster, SPACE_AGE_MS); /* if it fails, the old map is a good guess */
@@ -70,6 +71,8 @@ static int eggsfs_statfs(struct dentry *dentry, struct kstatfs *stat)
 	stat->f_bsize = EGGS_PAGE_BYTES;
 	stat->f_blocks = map->capacity_bytes / EGGS_PAGE_BYTES;
 	stat->f_bfree = map->available_bytes / EGGS_PAGE_BYTES;
+	eggsfs_show_quota(eggsfs_of(dir->d_sb), d_inode(dir)->i_ino, stat);
+	dput(dir);
 	stat->f_bavail = stat->f_bfree;
 	stat->f_namelen = EGGS_NAME_BYTES_MAX;
 	eggs_map_put(map);

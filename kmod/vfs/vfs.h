@@ -47,6 +47,7 @@ int eggsfs_move_to_current(struct file *file);
 /* locks.c */
 int eggsfs_flock(struct file *file, int command, struct file_lock *lock);
 int eggsfs_record_lock(struct file *file, int command, struct file_lock *lock);
+int eggsfs_check_locks(struct inode *inode);
 
 /* xattr.c */
 extern const struct xattr_handler *eggsfs_xattr_handlers[];

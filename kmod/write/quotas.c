@@ -8,6 +8,7 @@
  */
 #include <linux/sched/signal.h>
 #include <linux/slab.h>
+#include <linux/statfs.h>
 
 #include "write/write.h"
 
@@ -253,4 +254,27 @@ void eggsfs_end_claim(struct eggsfs *fs, struct eggsfs_claim *claim)
 		mutex_unlock(&fs->quota_lock);
 	}
 	*claim = (struct eggsfs_claim){};
+}
+
+/* Below quotas, df shows the one with the fewest free bytes. */
+void eggsfs_show_quota(struct eggsfs *fs, u64 dir, struct kstatfs *stat)
+{
+	struct eggsfs_claim claim = {};
+	u64 least = U64_MAX;
+
+	find_quotas(fs, &claim, dir, jiffies - msecs_to_jiffies(EGGSFS_TTL_MS));
+	mutex_lock(&fs->quota_lock);
+	for (unsigned int i = 0; i < claim.count; i++) {
+		const struct eggsfs_quota *quota = claim.quotas[i];
+		struct wire_option_u64 limit = quota->told.limits.bytes_max;
+		u64 free = minus(limit.value, plus(quota->used.bytes, quota->open.bytes));
+
+		if (limit.is_some && free < least) {
+			least = free;
+			stat->f_blocks = limit.value / EGGS_PAGE_BYTES;
+			stat->f_bfree = free / EGGS_PAGE_BYTES;
+		}
+	}
+	leave(&claim);
+	mutex_unlock(&fs->quota_lock);
 }

@@ -67,6 +67,7 @@ void eggsfs_destroy_quotas(struct eggsfs *fs);
 int eggsfs_raise_claim(struct eggsfs *fs, struct eggsfs_claim *claim, u64 dir,
 		       struct eggs_charge wanted);
 void eggsfs_end_claim(struct eggsfs *fs, struct eggsfs_claim *claim);
+void eggsfs_show_quota(struct eggsfs *fs, u64 dir, struct kstatfs *stat);
 
 /* commit.c */
 struct eggsfs_committed {

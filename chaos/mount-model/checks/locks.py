@@ -163,3 +163,14 @@ def a_lock_file_of_a_killed_creator_still_excludes():
     kill(creator, signal.SIGTERM)
     until(lambda: takes(flock, waiter, LOCK_EX))
     assert not takes(flock, open('lock'), LOCK_EX)
+
+
+@check_with_edit('on')
+def closing_a_locked_database_shows_its_journal():
+    """A killed process may close them in this order."""
+    with open('db', 'wb', 0) as database, open('journal', 'wb', 0) as journal:
+        lockf(database, LOCK_EX)
+        journal.write(b'old page')
+        database.write(b'new page')
+        database.close()
+        same(get(there('journal')), b'old page')

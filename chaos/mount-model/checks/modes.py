@@ -260,6 +260,16 @@ def each_change_of_content_clears_set_id_bits():
         same((number, os.stat(there(name)).st_mode & 0o7777), (number, 0o777))
 
 
+@check
+def a_write_keeps_the_setgid_bit_of_a_data_file_only_for_its_group():
+    need_root()
+    for name, groups, mode in ('member', [0], 0o2666), ('other', [], 0o666):
+        put(name, b'data')
+        os.chmod(name, 0o2666)
+        finish(start(lambda: (become_user(groups), put(name, b'x', 'ab'))))
+        same(os.stat(there(name)).st_mode & 0o7777, mode)
+
+
 @check_in_both_modes
 def an_open_right_after_chmod_knows_the_new_mode():
     for number in range(10):

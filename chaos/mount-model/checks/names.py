@@ -182,3 +182,11 @@ def a_listing_tells_special_files_from_symlinks():
     for number in range(5):
         os.mkfifo(f'pipe{number}'), os.link(f'pipe{number}', f'link{number}')
         same([it.name for top in ('.', there()) for it in os.scandir(top) if it.is_symlink()], [])
+
+
+@check
+def json_has_the_exact_bytes_of_a_name():
+    put(b'a\xff', b'old')
+    put(b'a\xff', b'new')
+    for verb in ['ls'], ['ls', '--tree'], ['find'], ['history', '--entries']:
+        assert b'a%FF"' in cli(*verb, '--json', inside()), verb

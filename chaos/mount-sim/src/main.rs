@@ -15,6 +15,7 @@ mod dice;
 mod kernel;
 mod network;
 mod ordered;
+mod outages;
 mod racing;
 mod search;
 mod shard;
@@ -49,6 +50,8 @@ enum SimCommand {
     },
     /// Run COUNT seeds from $EGGS_SEED on, and those that have ever failed
     Search { count: u64 },
+    /// Cut a host off for half an hour, while it appends and while it holds a lock
+    Outages,
     /// Plant each bug, and demand that a seed finds it. The program needs the feature `bugs`
     Bugs,
 }
@@ -70,6 +73,10 @@ fn main() -> ExitCode {
             std::panic::set_hook(Box::new(|panic| fail(MountPromise::Sound, panic)));
             virtual_time::simulate(seed, run_programs());
             println!("{}", JUDGED.load(Ordering::Relaxed));
+            true
+        }
+        SimCommand::Outages => {
+            virtual_time::simulate(0, outages::run_programs());
             true
         }
         SimCommand::Search { count } => search::check_seeds(count),

@@ -8,7 +8,11 @@ fn simulate(arguments: &[&str]) -> String {
     let mut simulator = Command::new(test.with_file_name("../eggs-mount-sim"));
     let output = simulator.args(arguments).output().expect("it is built");
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{said}");
+    assert!(
+        output.status.success(),
+        "{said}{}",
+        output.stderr.escape_ascii()
+    );
     said
 }
 
@@ -25,4 +29,9 @@ fn a_seed_repeats_its_run() {
         assert!(first.lines().count() > 10);
         assert!(first == trace(), "seed {seed} has run in two ways");
     }
+}
+
+#[test]
+fn a_long_outage_loses_no_append_and_no_lock_silently() {
+    simulate(&["outages"]);
 }

@@ -102,7 +102,7 @@ fn merge_history(
 
 impl ObjectTree {
     /// The versions of a key. Without versioning, these are all old versions that the policy still
-    /// keeps. Of more than 65,536 old ones, the oldest are returned.
+    /// keeps.
     ///
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.

@@ -278,6 +278,14 @@ impl OpenFile {
         }
     }
 
+    /// A process closes another file that it has locked. What it wrote here is shown first, unless
+    /// this file is hidden.
+    pub fn store_writes_of(&mut self, owner: TableOwner) {
+        if self.replacement.is_none() && self.writers.contains(&owner) {
+            self.make_durable();
+        }
+    }
+
     /// The stored content, if it can follow the changes of other hosts. Unsaved edits stay on top
     /// of it. Unsaved appends have to be stored first, because they move with the end.
     pub fn following_base(&self) -> Option<ContentStamp> {

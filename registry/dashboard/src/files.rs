@@ -39,8 +39,7 @@ pub(crate) struct DirectoryListing {
 struct ListedEntry {
     #[serde(flatten)]
     report: EntryReport,
-    /// The name as a part of a path.
-    segment: String,
+
     /// `null` unless the entry was deleted.
     removed_ms: Option<Time>,
 }
@@ -50,9 +49,10 @@ impl ListedEntry {
         Self {
             report: EntryReport {
                 name: paths::show_name(name.as_bytes()),
+                encoded_name: paths::encode(name),
                 inode: InodeReport::new(attributes),
             },
-            segment: paths::encode(name),
+
             removed_ms,
         }
     }

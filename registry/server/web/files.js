@@ -31,7 +31,7 @@ function showPath() {
 }
 
 function line(entry) {
-  const full = join(path, entry.segment);
+  const full = join(path, entry.encoded_name);
   const isDeleted = entry.removed_ms !== null;
   const name = entry.kind === "directory"
     ? element("a", { href: `#/files${full}` }, `${entry.name}/`)

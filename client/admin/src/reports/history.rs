@@ -11,7 +11,7 @@ use crate::format::mode::show_kind;
 use crate::format::size::show_size;
 use crate::format::table::TextTable;
 use crate::format::time::{show_log, show_log_ms};
-use crate::format::{as_text, show_optional, show_printable};
+use crate::format::{as_text, encode_path, show_optional, show_printable};
 
 /// Most concurrent requests for attributes.
 const IN_FLIGHT: usize = 16;
@@ -130,6 +130,7 @@ impl ReportRow for SizedVersion {
 #[derive(Serialize)]
 pub struct NamedVersion {
     name: String,
+    encoded_name: String,
     #[serde(flatten)]
     facts: VersionFacts,
 }
@@ -138,6 +139,7 @@ impl From<OldVersion> for NamedVersion {
     fn from(old: OldVersion) -> Self {
         Self {
             name: old.key.name.to_string(),
+            encoded_name: encode_path(old.key.name.as_bytes()),
             facts: VersionFacts::old(&old, old.key.created),
         }
     }

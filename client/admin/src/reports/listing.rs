@@ -98,6 +98,8 @@ impl InodeReport {
 pub struct EntryReport {
     /// The name. Bytes that are not UTF-8 are replaced.
     pub name: String,
+    /// Its exact bytes, percent-encoded.
+    pub encoded_name: String,
     /// The inode that it refers to.
     #[serde(flatten)]
     pub inode: InodeReport,

@@ -5,6 +5,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::time::SystemTime;
 
+use eggs_admin::format::encode_path;
 use eggs_admin::format::time::{PointInTime, parse_when};
 use eggs_client::{OptionalResult as _, PathContext as _, TreeEntry};
 use eggs_proto::units::parse_size;
@@ -48,6 +49,7 @@ fn parse_kind(text: &str) -> Result<InodeKind, &'static str> {
 #[derive(Serialize)]
 struct FoundPath {
     path: String,
+    encoded_path: String,
     inode: String,
 }
 
@@ -77,6 +79,7 @@ pub(super) async fn run(context: &VerbContext, args: FindArgs) -> VerbResult {
         }
         let found = FoundPath {
             path: path.display().to_string(),
+            encoded_path: encode_path(path.as_os_str().as_bytes()),
             inode: inode.to_string(),
         };
         output.print_record(context.format, path.as_os_str().as_bytes(), &found)?;

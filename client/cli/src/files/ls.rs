@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::io::IsTerminal as _;
 use std::os::unix::ffi::OsStrExt as _;
 
-use eggs_admin::format::show_printable;
+use eggs_admin::format::{encode_path, show_printable};
 use eggs_admin::reports::listing::{EntryReport, InodeReport};
 use eggs_admin::reports::rows::TableReport;
 use eggs_client::{FollowLast, PathContext as _};
@@ -57,10 +57,15 @@ pub(super) async fn run(context: &VerbContext, args: ListArgs) -> VerbResult {
         return output.finish().map(|()| ExitStatus::Fine);
     }
     let rows = stream::iter(listed).map(async |(name, attributes)| {
+        let encoded_name = encode_path(&name);
         let name = String::from_utf8_lossy(&name).into_owned();
         let attributes = attributes.expect("a long listing has all attributes");
         let inode = InodeReport::fetch(&context.client, attributes).await;
-        inode.map(|inode| EntryReport { name, inode })
+        inode.map(|inode| EntryReport {
+            name,
+            encoded_name,
+            inode,
+        })
     });
     let rows = rows.buffered(SYMLINKS_IN_FLIGHT).try_collect().await;
     let report = TableReport(rows.with_path("list", args.path)?);

@@ -3,8 +3,8 @@
 use std::ffi::OsStr;
 use std::pin::pin;
 
-use eggs_admin::format::show_printable;
 use eggs_admin::format::size::show_size;
+use eggs_admin::format::{encode_path, show_printable};
 use eggs_client::{ClientError, PathContext as _};
 use eggs_proto::{InodeId, InodeKind};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -21,6 +21,7 @@ const SORTED_MAX: usize = 100_000;
 #[derive(Serialize)]
 struct TreeLine {
     path: String,
+    encoded_name: String,
     level: u32,
     bytes: Option<u64>,
 }
@@ -86,7 +87,12 @@ impl TreeDrawing<'_> {
                 InodeKind::File => format!("  ({})", show_size(bytes.unwrap_or(0))),
             };
             let text = format!("{margin}{branch}{name}{suffix}");
-            let line = TreeLine { path, level, bytes };
+            let line = TreeLine {
+                path,
+                encoded_name: encode_path(entry.name.as_bytes()),
+                level,
+                bytes,
+            };
             self.output.print_record(context.format, text, &line)?;
             if !inode.is_directory() {
                 self.files += 1;

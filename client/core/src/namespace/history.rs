@@ -1,24 +1,22 @@
 //! Versions of one name.
 
 use eggs_proto::shard::{OldVersion, VersionKey};
-use eggs_proto::{InodeId, Name, Time};
+use eggs_proto::{InodeId, InvalidArgument, Name, Refusal, Time};
 
 use super::versions::VersionPage;
 use crate::client::Client;
 use crate::error::ClientError;
 
-/// Maximum number of old versions that [`Client::history`] reads, oldest first.
-const VERSIONS_MAX: usize = 1 << 16;
+/// Most old versions that [`Client::history`] reads. They take about 100 MB.
+const VERSIONS_MAX: usize = 1 << 20;
 
 impl Client {
     /// Returns the old versions of a name, in the order of their removal. A delete marker follows
     /// the file that it has deleted. The directory itself may be removed.
     ///
-    /// If there are more than 65,536 versions, it returns about that many, the oldest ones.
-    ///
     /// # Errors
-    /// `NotFound` or `NotDirectory` for `dir`. Also the [common errors](crate#errors). A retry is
-    /// safe.
+    /// `NotFound` or `NotDirectory` for `dir`, and `Invalid` beyond 1,048,576 versions. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn history(&self, dir: InodeId, name: &Name) -> Result<Vec<OldVersion>, ClientError> {
         let mut history = Vec::new();
         let mut after = VersionKey {
@@ -36,7 +34,10 @@ impl Client {
                 .take_while(|version| version.key.name == *name);
             let before = history.len();
             history.extend(same);
-            let ended = history.len() - before < seen || !more || history.len() >= VERSIONS_MAX;
+            if history.len() > VERSIONS_MAX {
+                return Err(Refusal::Invalid(InvalidArgument::List).into());
+            }
+            let ended = history.len() - before < seen || !more;
             match history.last() {
                 Some(last) if !ended => after = last.key.clone(),
                 Some(_) | None => break,

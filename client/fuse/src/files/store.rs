@@ -310,7 +310,8 @@ impl FileSystem {
     }
 
     /// If the shard may have forgotten its reply, the file's content after `start` tells whether
-    /// the bytes have arrived. Calls on the file fail until the cluster answers that.
+    /// the bytes have arrived. Calls on the file fail until the cluster answers that. Bytes that are
+    /// there may be those of another host, so the mount neither repeats nor acknowledges them.
     async fn append_once(
         &self,
         target: CommitTarget<'_>,
@@ -335,7 +336,14 @@ impl FileSystem {
         };
         loop {
             let found = match self.client.has_appended(target.file, start, bytes).await {
-                Ok(true) => self.client.stat(target.file).await,
+                Ok(true) => {
+                    tracing::warn!(file = %target.file, "the outcome of an append stays unknown");
+                    for node in self.files.nodes_of(target.file) {
+                        self.handles
+                            .lose_handles(|_, it| it.writes && it.node.id == node.id);
+                    }
+                    self.client.stat(target.file).await
+                }
                 Ok(false) => return Err(failure),
                 Err(error) => Err(error),
             };

@@ -33,7 +33,7 @@ impl Caller {
         Self { umask, ..self }
     }
 
-    /// Returns true if an inode of this group keeps its setgid bit when the caller sets its ACL.
+    /// Returns true if an inode of this group keeps its setgid bit when the caller changes it.
     pub(crate) fn may_keep_setgid(self, gid: u32) -> bool {
         self.uid == 0
             || self.gid == gid

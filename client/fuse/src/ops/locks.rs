@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_client::ClientError;
-use eggs_open_file::{FileLocks, HeldLock, LockRequest, OpenFile};
-use eggs_proto::shard::{LockRange, LockSpace, SetLocks};
+use eggs_open_file::{FileLocks, HeldLock, LockRequest, OpenFile, TableOwner};
+use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks};
 use eggs_proto::{InodeId, LOCK_RENEW_MS, Refusal};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -132,6 +132,36 @@ impl FileSystem {
         file_of(node).is_ok_and(|file| self.locks.files.lock().contains_key(&file))
     }
 
+    /// Comes before a `close` ends the record locks of a process. A killed process closes its files in
+    /// any order. But the next holder of a database's lock needs the journal, too.
+    pub(super) async fn store_companions(
+        self: &Arc<Self>,
+        node: &FileNode,
+        owner: TableOwner,
+    ) -> FsResult<()> {
+        let Some(file) = file_of(node).ok().filter(|_| self.has_locks(node)) else {
+            return Ok(());
+        };
+        let guards = |it: &HeldLock| it.owner == owner.0 && it.range.kind == LockKind::Exclusive;
+        let turn = self.locks.lock_file(file).await;
+        if !turn.ranges.table.held().iter().any(guards) {
+            return Ok(());
+        }
+        drop(turn);
+        let dir = node.view.lock().dir;
+        let mut others = self.files.all_nodes();
+        others.retain(|other| {
+            let view = other.view.lock();
+            other.id != node.id && view.dir == dir && view.writers > 0
+        });
+        for other in others {
+            let mut open = other.lock().await?;
+            open.core.store_writes_of(owner);
+            drop(self.settle_file(&other, open).await?);
+        }
+        Ok(())
+    }
+
     /// Ends locks, if there are any. Fails with `ENOLCK` if another host may have had them.
     pub(super) async fn unlock(
         self: &Arc<Self>,
@@ -233,10 +263,20 @@ impl FileSystem {
             }
             Ok(Some(_)) => Ok(false),
             Err(error) => {
-                held.is_lost = matches!(error, ClientError::Refused(Refusal::Expired));
+                if error == Refusal::Expired.into() {
+                    self.lose_locks(held);
+                }
                 Err(lock_errno(file, &error))
             }
         }
+    }
+
+    /// As in NFS version 4, a program cannot go on with a descriptor whose lock has expired.
+    fn lose_locks(&self, ranges: &mut LockedRanges) {
+        ranges.is_lost = true;
+        let held = ranges.table.held();
+        self.handles
+            .lose_handles(|number, _| held.iter().any(|lock| lock.handle == number));
     }
 
     fn renew_locks(self: Arc<Self>, file: InodeId) -> futures::future::BoxFuture<'static, ()> {
@@ -246,7 +286,7 @@ impl FileSystem {
                 let mut turn = self.locks.lock_file(file).await;
                 let ranges = turn.ranges.table.ranges();
                 if self.send_locks(file, &mut turn.ranges, ranges).await == Ok(false) {
-                    turn.ranges.is_lost = true;
+                    self.lose_locks(&mut turn.ranges);
                 }
             }
         })

@@ -12,6 +12,7 @@ use crate::kernel::attr::SeenAttributes;
 use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
 use crate::mount::metrics;
+use crate::tables::handles::FileHandle;
 
 impl FileSystem {
     /// A process closes one descriptor of an open file, and waits. That also ends its record locks.
@@ -23,23 +24,26 @@ impl FileSystem {
     ) -> FsResult<()> {
         let open = self.handles.any_file(handle)?;
         let stored = if open.writes && !planted(MountBug::FlushDropped) {
-            self.store_at_close(who, &open.node, owner).await
+            let others = Box::pin(self.store_companions(&open.node, owner)).await;
+            self.store_at_close(who, &open, owner).await.and(others)
         } else {
-            open.check_intact()
+            Ok(())
         };
         let all = LockRange::whole(LockSpace::Record, LockKind::Exclusive);
         let unlocked = self
             .unlock(&open.node, LockRequest::End(owner.0, all))
             .await;
-        stored.and(unlocked)
+        // The handle may have been lost while this call waited.
+        stored.and(self.handles.file(handle)).and(unlocked)
     }
 
     async fn store_at_close(
         self: &Arc<Self>,
         who: Caller,
-        node: &Arc<FileNode>,
+        open: &FileHandle,
         owner: TableOwner,
     ) -> FsResult<()> {
+        let node = &open.node;
         let mut file = node.lock().await?;
         let is_seen = who.pid != 0 && file.core.is_replacement() && !file.core.is_nameless();
         let numbers = [node.id.0, self.shown_number(file.attributes.inode).0];
@@ -47,6 +51,8 @@ impl FileSystem {
         let facts = kernel.map(|it| it.inspect_closer(who.pid, file.began_by, &numbers));
         let mut closer = facts.unwrap_or_default();
         closer.is_killed &= !planted(MountBug::KillOverlooked);
+        closer.is_killed |= open.check_intact().is_err(); // it could not finish either
+
         file.defer_only_if_small();
         file.core.on_close(owner, closer);
         if file.core.is_deferred() && node.chosen_time(&file).is_none() {
@@ -74,7 +80,7 @@ impl FileSystem {
         }
         drop(self.settle_file(node, file).await?);
         self.delegations.drain_directory(dir).await;
-        Ok(())
+        self.handles.file(handle).map(drop)
     }
 
     /// The last descriptor and mapping of a handle are gone. No process waits for this.

@@ -176,9 +176,15 @@ impl FileSystem {
         file: &mut FileState,
     ) -> FsResult<()> {
         let mode = file.attributes.mode;
-        let is_program = mode & libc::S_IXGRP != 0;
-        let bits = libc::S_ISUID | if is_program { libc::S_ISGID } else { 0 };
-        if mode & bits == 0 || who.identified().uid == 0 {
+        let mut bits = libc::S_ISUID | libc::S_ISGID;
+        if mode & bits == 0 {
+            return Ok(());
+        }
+        let who = who.identified();
+        if mode & libc::S_IXGRP == 0 && who.may_keep_setgid(file.attributes.gid) {
+            bits = libc::S_ISUID;
+        }
+        if mode & bits == 0 || who.uid == 0 {
             return Ok(());
         }
         let change = AttributeChange {

@@ -41,7 +41,7 @@ impl FileHandle {
         }
     }
 
-    /// Fails if the handle has lost content or a lock with an earlier daemon.
+    /// Fails if the handle has lost content or a lock.
     pub(crate) fn check_intact(&self) -> FsResult<()> {
         match self.standing {
             HandleStanding::Usable | HandleStanding::Dormant(_) => Ok(()),
@@ -54,6 +54,15 @@ impl FileHandle {
         let mut view = self.node.view.lock();
         view.writers -= u32::from(self.writes);
         view.readers -= u32::from(!self.writes);
+    }
+
+    fn to_record(&self, number: u64, standing: HandleStanding) -> LedgerRecord {
+        let record = HandleRecord {
+            node: self.node.id.0,
+            opener: self.opener,
+            standing,
+        };
+        LedgerRecord::Handle(number, record)
     }
 }
 
@@ -95,12 +104,19 @@ impl HandleTable {
     /// Records what a handle can do after a crash.
     pub(crate) fn record_standing(&self, number: u64, standing: HandleStanding) {
         if let Ok(open) = self.any_file(number) {
-            let record = HandleRecord {
-                node: open.node.id.0,
-                opener: open.opener,
-                standing,
-            };
-            self.ledger.put(|| LedgerRecord::Handle(number, record));
+            self.ledger.put(|| open.to_record(number, standing));
+        }
+    }
+
+    /// Makes all further calls on the selected handles fail, also `close`. That tells their
+    /// programs of a loss that no call was waiting for.
+    pub(crate) fn lose_handles(&self, is_meant: impl Fn(u64, &FileHandle) -> bool) {
+        let mut files = self.files.lock();
+        for (number, open) in files.iter_mut().filter(|(it, open)| is_meant(**it, open)) {
+            let mut lost = FileHandle::new(open.node.clone(), open.opener);
+            (lost.writes, lost.standing) = (open.writes, HandleStanding::Lost);
+            self.ledger.put(|| lost.to_record(*number, lost.standing));
+            *open = Arc::new(lost);
         }
     }
 

@@ -193,7 +193,7 @@ impl FileSystem {
             let shared = node.insert(self.files.acquire_node(id, inode, &self.ledger));
             let mut open = FileHandle::new(shared.clone(), handle.opener);
             open.writes = file.as_ref().is_some_and(|it| it.core.has_handle(number));
-            if !open.writes {
+            if !open.writes || standing == HandleStanding::Lost {
                 open.standing = standing;
             }
             // Before the record of the node, which is about to say that nothing is lost.

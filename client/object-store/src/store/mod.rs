@@ -17,20 +17,21 @@ use eggs_client::{FileTime, Replace};
 use futures::stream::{BoxStream, StreamExt as _};
 use object_store::path::Path;
 use object_store::{
-    CopyMode, CopyOptions, Extensions, GetOptions, GetResult, ListResult, MultipartUpload,
-    ObjectMeta, ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult,
-    RenameOptions, RenameTargetMode, Result, UpdateVersion,
+    Attributes, CopyMode, CopyOptions, Extensions, GetOptions, GetResult, ListResult,
+    MultipartUpload, ObjectMeta, ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload,
+    PutResult, RenameOptions, RenameTargetMode, Result, TagSet, UpdateVersion,
 };
 
-use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree, ObjectVersion, PutCondition};
+use crate::{
+    FoundObject, ObjectError, ObjectKey, ObjectProperties, ObjectTree, ObjectVersion, PutCondition,
+};
 
 /// Objects deleted at the same time.
 const DELETED_AT_ONCE: usize = 16;
 
 /// A directory of EggsFS as an [`ObjectStore`]. A clone is cheap and shares the client.
 ///
-/// Listings come in the order of keys. Tags are ignored, as the trait asks for; the attribute
-/// `StorageClass` is refused.
+/// Listings come in the order of keys. The attribute `StorageClass` is refused.
 #[derive(Clone, Debug)]
 pub struct EggsStore {
     tree: ObjectTree,
@@ -70,7 +71,7 @@ impl ObjectStore for EggsStore {
         let key = key_of(location)?;
         let mut writer = self
             .tree
-            .begin_object(&key, &options.attributes.into())
+            .begin_object(&key, &properties_of(options.attributes, &options.tags))
             .await?;
         for bytes in &payload {
             writer.write(bytes).await?;
@@ -86,7 +87,7 @@ impl ObjectStore for EggsStore {
         let key = key_of(location)?;
         let writer = self
             .tree
-            .begin_object(&key, &options.attributes.into())
+            .begin_object(&key, &properties_of(options.attributes, &options.tags))
             .await?;
         Ok(Box::new(in_order::UploadInOrder::new(writer)))
     }
@@ -150,6 +151,14 @@ impl ObjectStore for EggsStore {
         };
         let (from, to) = (key_of(from)?, key_of(to)?);
         Ok(self.tree.rename(&from, &to, replace).await?)
+    }
+}
+
+fn properties_of(attributes: Attributes, tags: &TagSet) -> ObjectProperties {
+    let tags = form_urlencoded::parse(tags.encoded().as_bytes());
+    ObjectProperties {
+        tags: tags.into_owned().collect(),
+        ..attributes.into()
     }
 }
 

@@ -50,6 +50,7 @@ impl old::ObjectStore for EggsStore {
                 }
             },
             attributes: attributes!(options.attributes, old => new),
+            tags: new_tags(&options.tags),
             ..Default::default()
         };
         let payload = payload.into_iter().collect();
@@ -61,10 +62,13 @@ impl old::ObjectStore for EggsStore {
         location: &Path,
         options: old::PutMultipartOptions,
     ) -> Result<Box<dyn old::MultipartUpload>> {
-        let attributes: new::Attributes = attributes!(options.attributes, old => new);
+        let options = new::PutMultipartOptions {
+            attributes: attributes!(options.attributes, old => new),
+            tags: new_tags(&options.tags),
+            ..Default::default()
+        };
         let upload =
-            new::ObjectStore::put_multipart_opts(self, &new_path(location)?, attributes.into())
-                .await;
+            new::ObjectStore::put_multipart_opts(self, &new_path(location)?, options).await;
         Ok(Box::new(OldUpload(upload.map_err(old_error)?)))
     }
 
@@ -234,4 +238,12 @@ fn old_error(error: new::Error) -> old::Error {
             source: other.into(),
         },
     }
+}
+
+fn new_tags(old: &old::TagSet) -> new::TagSet {
+    let mut tags = new::TagSet::default();
+    for (key, value) in form_urlencoded::parse(old.encoded().as_bytes()) {
+        tags.push(&key, &value);
+    }
+    tags
 }

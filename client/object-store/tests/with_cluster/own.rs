@@ -320,3 +320,14 @@ pub async fn versions_follow_changes_in_place(client: &Client) {
     assert!(!is_outdated(seen(replaced.clone())).await);
     assert_eq!(read(&replaced.version).await, "another");
 }
+
+pub async fn tags_are_stored(client: &Client) {
+    let (store, path) = (store(client, "tags").await, Path::from("a"));
+    let mut tags = object_store::TagSet::default();
+    tags.push("team a", "b&c");
+    store.put_opts(&path, "".into(), tags.into()).await.unwrap();
+    let (tree, key) = (store.tree(), ObjectKey::new("a").unwrap());
+    let mut object = tree.find_object(&key).await.unwrap();
+    let properties = tree.describe_object(&mut object).await.unwrap();
+    assert_eq!(properties.tags["team a"], "b&c");
+}

@@ -32,6 +32,9 @@ use crate::{
     quiesce,
 };
 
+/// An operator creates this file in a store to give up its forked replicas at the next start.
+const REJOIN: &str = "rejoin";
+
 /// Everything that must exist before the groups.
 pub(crate) struct NodeBuilder {
     config: NodeConfig,
@@ -267,6 +270,12 @@ fn open_stores(
     // The stores sync their own directories, but not this parent directory.
     sync_directory(&config.dir).map_err(failed("sync"))?;
     state.finish_installs()?;
+    let rejoin = config.dir.join(REJOIN);
+    if rejoin.exists() {
+        log.discard_forks(&state)?;
+        std::fs::remove_file(rejoin).map_err(failed("remove `rejoin` from"))?;
+        sync_directory(&config.dir).map_err(failed("sync"))?;
+    }
     Ok((log, state))
 }
 

@@ -140,8 +140,15 @@ async fn running_history_goes_on_after_the_newer_node_has_won_an_election() {
         assert_eq!(local(&cluster, NEWER, group, "new"), 0);
         assert_eq!(local(&cluster, RESET, group, "lost"), 0);
     }
-    cluster.crash(NEWER).await;
+    // Replicas that have not forked stay, even if they are the only ones with the running history.
+    for index in [RESET, STALE, NEWER] {
+        cluster.crash(index).await;
+    }
+    for index in [RESET, STALE, NEWER] {
+        rejoin(&mut cluster, index).await;
+    }
     add_everywhere(&cluster, "new", 1).await;
+    assert!((0..GROUPS).all(|group| local(&cluster, NEWER, group, "new") == 2));
     cluster.shutdown().await;
 }
 
@@ -168,7 +175,16 @@ async fn keeps_the_newer_replica(lost: u64, new: u64) {
         }
         cluster.crash(NEWER).await;
     }
+    rejoin(&mut cluster, NEWER).await;
+    cluster.crash(STALE).await;
+    add_everywhere(&cluster, "new", 1).await;
+    assert!((0..GROUPS).all(|group| local(&cluster, NEWER, group, "lost") == 0));
     cluster.shutdown().await;
+}
+
+async fn rejoin(cluster: &mut Cluster, index: u32) {
+    fs::write(cluster.path(index).join("rejoin"), "").unwrap();
+    cluster.start_node(index).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

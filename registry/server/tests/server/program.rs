@@ -223,8 +223,11 @@ fn with_a_certificate_people_sign_in_only_over_tls() {
         let output = shell.args(["-c", line]).current_dir(&dir).output().unwrap();
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    run("openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=test \
-         -addext subjectAltName=IP:127.0.0.1 -keyout key -out chain");
+    let issue = || {
+        run("openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=test \
+         -addext subjectAltName=IP:127.0.0.1 -keyout key -out chain")
+    };
+    issue();
     let mut command = options.command(dir.path());
     command.args(["--tls-certificate=chain", "--tls-key=key"]);
     let mut child = command.current_dir(&dir).spawn().unwrap();
@@ -236,8 +239,14 @@ fn with_a_certificate_people_sign_in_only_over_tls() {
     let plain = get(format!("http://{address}/api/v1/dashboard/session"));
     let _never_greets = std::net::TcpStream::connect(address);
     let encrypted = get(format!("https://{address}/api/v1/dashboard/session"));
+    issue();
+    let serves_renewed = (0..600).any(|_| {
+        std::thread::sleep(std::time::Duration::from_millis(100));
+        get(format!("https://{address}/api/v1/dashboard/session")).contains("sign in first")
+    });
     child.kill().unwrap();
     child.wait().unwrap();
     assert!(plain.contains("use https://"), "{plain}");
     assert!(encrypted.contains("sign in first"), "{encrypted}");
+    assert!(serves_renewed);
 }

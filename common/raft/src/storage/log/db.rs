@@ -20,6 +20,7 @@ use super::{GroupLog, keys};
 use crate::fatal::FaultReporter;
 use crate::history::witness::ResetWitness;
 use crate::storage::rocks::{self, SharedMemory, StoreKind};
+use crate::storage::state::StateDb;
 use crate::{Limits, StartError};
 
 /// Maximum number of changes that wait for the writer.
@@ -38,7 +39,7 @@ pub(crate) struct LogDb {
     writer: Mutex<Option<JoinHandle<()>>>,
     completions: Arc<CompletionQueue>,
     delivery: AbortHandle,
-    recovered: BTreeMap<GroupId, RecoveredLog>,
+    recovered: Mutex<BTreeMap<GroupId, RecoveredLog>>,
 }
 
 impl LogDb {
@@ -92,14 +93,24 @@ impl LogDb {
             writer: Mutex::new(thread),
             completions,
             delivery,
-            recovered: recovered.groups,
+            recovered: Mutex::new(recovered.groups),
         }))
     }
 
     /// The log of one group.
     pub(crate) fn group_log(self: &Arc<Self>, group: GroupId) -> GroupLog {
-        let recovered = self.recovered.get(&group).cloned().unwrap_or_default();
+        let recovered = self
+            .recovered
+            .lock()
+            .get(&group)
+            .cloned()
+            .unwrap_or_default();
         GroupLog::new(Arc::clone(self), group, recovered)
+    }
+
+    /// Comes before the first [`LogDb::group_log`]. See [`super::rejoin`].
+    pub(crate) fn discard_forks(&self, state: &StateDb) -> Result<(), StartError> {
+        super::rejoin::discard_forks(&self.db, state, &mut self.recovered.lock())
     }
 
     /// Queues a fact that needs no sync. Returns false if the queue is full or closed.

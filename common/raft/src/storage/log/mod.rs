@@ -17,6 +17,7 @@ mod keys;
 mod mark_file;
 mod marks;
 mod recover;
+mod rejoin;
 mod store;
 mod tail;
 #[cfg(test)]

@@ -191,7 +191,7 @@ fn read_mark(value: &[u8]) -> Result<DurableMark, StartError> {
     Ok(DurableMark { number, hash })
 }
 
-fn column_family<'a>(
+pub(super) fn column_family<'a>(
     db: &'a DB,
     name: &str,
 ) -> Result<&'a crate::storage::kv::ColumnFamily, StartError> {
@@ -201,7 +201,7 @@ fn column_family<'a>(
     })
 }
 
-fn store_error(cause: crate::storage::kv::Error) -> StartError {
+pub(super) fn store_error(cause: crate::storage::kv::Error) -> StartError {
     StartError::from_store("log", cause)
 }
 

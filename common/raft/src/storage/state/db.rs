@@ -27,7 +27,7 @@ use crate::{Limits, StartError};
 /// Column family of Raft's own data about each group.
 const RAFT: &str = "raft";
 pub(super) const APPLIED: &[u8] = b"applied";
-const MEMBERS: &[u8] = b"members";
+pub(super) const MEMBERS: &[u8] = b"members";
 pub(super) const INSTALLING: &[u8] = b"installing";
 /// Replaces the key `applied` when the rows were deleted. An older program then finds no applied
 /// entry, although the log has been purged, and does not start.

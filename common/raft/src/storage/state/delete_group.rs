@@ -4,7 +4,7 @@ use eggs_machine::Fault;
 use eggs_proto::GroupId;
 
 use super::StateDb;
-use super::db::{APPLIED, RECLAIMED};
+use super::db::{APPLIED, MEMBERS, RECLAIMED};
 use super::view::{group_end, group_key};
 use crate::storage::codec;
 use crate::storage::kv::{CompactOptions, WriteBatch};
@@ -19,6 +19,16 @@ impl StateDb {
         batch.delete_cf(self.raft_family()?, group_key(group, APPLIED));
         let applied = codec::encode_log_id(applied);
         batch.put_cf(self.raft_family()?, group_key(group, RECLAIMED), applied);
+        self.write_around(group, batch)
+    }
+
+    /// Deletes all of a group that has not started yet, also Raft's own data.
+    pub(crate) fn forget_group(&self, group: GroupId) -> Result<(), Fault> {
+        let mut batch = WriteBatch::default();
+        self.clear_group(&mut batch, group)?;
+        for tag in [APPLIED, MEMBERS, RECLAIMED] {
+            batch.delete_cf(self.raft_family()?, group_key(group, tag));
+        }
         self.write_around(group, batch)
     }
 
