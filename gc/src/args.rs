@@ -67,7 +67,6 @@ pub struct Args {
 }
 
 impl Args {
-    /// The name of this process.
     pub(crate) fn node(&self) -> NodeId {
         NodeId::new(ProcessRole::Gc, self.id)
     }

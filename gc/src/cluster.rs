@@ -31,13 +31,11 @@ pub enum Erasure {
     Erased(MacTag),
     /// The disk does not answer. This pass skips its other blocks.
     DiskDown,
-    /// The disk refused this block.
     Refused(BlockRefusal),
 }
 
 /// The collector's interface to the cluster.
 pub trait Cluster: ShardReader {
-    /// Performs any change.
     async fn send_change(
         &self,
         shard: ShardId,
@@ -72,14 +70,11 @@ pub trait Cluster: ShardReader {
         forwards: &[ExtentForward],
     ) -> Result<(), ClientError>;
 
-    /// Erases a block.
     async fn erase_block(&self, block: &GarbageBlock, capability: MacTag) -> Erasure;
 }
 
-/// The real cluster.
 pub(crate) struct RemoteCluster {
     client: Client,
-    /// This collector.
     node: NodeId,
 }
 

@@ -37,7 +37,6 @@ pub(crate) struct WorkControl {
     gives_way: watch::Sender<bool>,
     /// Work that the last round could not do. It counts as left.
     pub(crate) stuck: Cell<u64>,
-    /// All bytes so far.
     bytes: Cell<u64>,
     /// See [`eggs_proto::work::WorkProgress::left`].
     pub(crate) left: Cell<u64>,
@@ -108,7 +107,6 @@ impl WorkControl {
     }
 }
 
-/// All work of a collector.
 pub(crate) struct WorkControls([WorkControl; WorkKind::ALL.len()]);
 
 impl WorkControls {

@@ -57,7 +57,6 @@ metric_table! {
 }
 
 impl GcMetrics {
-    /// Notes the progress of one kind of work.
     pub fn record_progress(&self, kind: WorkKind, progress: &WorkProgress) {
         let label = [("work", kind.name())];
         self.rate

@@ -41,9 +41,7 @@ impl PassMemory {
     }
 }
 
-/// The result of a pass.
 pub struct PassResult {
-    /// Its statistics.
     pub stats: PassStats,
     /// Facts that determine when the next pass begins.
     pub facts: PassFacts,

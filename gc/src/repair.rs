@@ -84,7 +84,6 @@ pub async fn run_pass(
     pass.stats.into_inner()
 }
 
-/// An extent with lost blocks.
 struct LostExtent {
     file: InodeId,
     extent: Extent,
@@ -94,7 +93,6 @@ struct LostExtent {
     is_done: Rc<Cell<bool>>,
 }
 
-/// What to repair of a file.
 #[derive(Clone, Copy)]
 enum RepairScope {
     /// Extents that lost blocks on several disks.
@@ -128,9 +126,7 @@ struct RepairPass<'a, H> {
 /// What the shards list under lost disks.
 #[derive(Default)]
 struct LostFiles {
-    /// Shards that answered.
     shards: Vec<ShardId>,
-    /// Disks with files.
     disks: BTreeSet<DiskId>,
     /// Files on several lost disks, after their number. The most endangered ones come first.
     endangered: Vec<(Reverse<u32>, InodeId)>,

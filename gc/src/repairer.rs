@@ -21,7 +21,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for the list of damage. One server that does not answer delays the lists of all.
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The interface of repair to the cluster.
 pub trait RepairCluster: ShardReader {
     /// The cached cluster map. Its times may be old.
     fn map(&self) -> Arc<ClusterMap>;
@@ -72,10 +71,8 @@ pub(crate) trait ScrubCluster: RepairCluster {
     async fn list_damaged(&self, disk_id: DiskId) -> Result<Vec<DamagedBlock>, ClientError>;
 }
 
-/// The real cluster.
 pub(crate) struct RemoteRepairCluster<'a> {
     client: Client,
-    /// This collector.
     node: NodeId,
     work: &'a WorkControl,
 }

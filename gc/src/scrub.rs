@@ -43,10 +43,8 @@ pub(crate) fn rate_for(bytes: u64, period: std::time::Duration) -> u64 {
     (bytes / seconds).max(SCRUB_RATE_MIN)
 }
 
-/// The position of the scrub.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ScrubPosition {
-    /// Number of the current shard.
     pub shard: usize,
     /// The last scrubbed file, as a number.
     pub after: Option<u64>,

@@ -88,7 +88,6 @@ fn collect(cluster: &TestCluster, memory: &mut PassMemory) -> PassStats {
     panic!("never done: {total:?}");
 }
 
-/// The snapshots of which a shard keeps a part.
 fn parts_on(cluster: &TestCluster, shard: ShardId) -> Vec<SnapshotRange> {
     let page = cluster.read(shard, &ShardQuery::VisitSnapshots { after: None });
     page.unwrap().try_into().unwrap()

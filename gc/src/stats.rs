@@ -12,15 +12,12 @@ pub struct PassStats {
     pub drafts: u64,
     /// Number of collected old versions.
     pub versions: u64,
-    /// Number of removed directories.
     pub directories: u64,
     /// Number of requests that released a part of a snapshot.
     pub releases: u64,
     /// Number of unfinished snapshots that were removed after their deadline.
     pub expired_snapshots: u64,
-    /// Number of erased blocks.
     pub blocks: u64,
-    /// Bytes of erased blocks.
     pub bytes: u64,
     /// Blocks that could not be erased, because their disk did not answer or refused.
     pub blocks_left: u64,
@@ -39,7 +36,6 @@ impl PassStats {
         self.files + self.drafts + self.versions + self.directories + self.blocks + snapshots > 0
     }
 
-    /// Counts a failure.
     pub fn record_failure(&mut self, failure: impl ToString) {
         self.failures += 1;
         self.failure.get_or_insert_with(|| failure.to_string());
@@ -66,14 +62,11 @@ impl AddAssign for PassStats {
 /// Most intervals until the next attempt if all blocks wait for space or for other blocks.
 const REST_INTERVALS: u32 = 8;
 
-/// Statistics of repair.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RepairStats {
     /// Files that had missing blocks, or blocks on lost disks, before the pass.
     pub files: u64,
-    /// Number of repaired blocks.
     pub blocks: u64,
-    /// Bytes of repaired blocks.
     pub bytes: u64,
     /// Blocks that wait for space, or for unreachable blocks of their extent.
     pub waiting: u64,
@@ -81,7 +74,6 @@ pub struct RepairStats {
     pub beyond: u64,
     /// Whether the pass ended early.
     pub unfinished: bool,
-    /// Number of failed requests.
     pub failures: u64,
     /// Description of the first failure.
     pub failure: Option<String>,
@@ -122,13 +114,9 @@ impl AddAssign for RepairStats {
 /// Statistics of verifying blocks, in the scrub or after reports of damage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ScrubStats {
-    /// Number of verified blocks.
     pub blocks: u64,
-    /// Bytes of verified blocks.
     pub bytes: u64,
-    /// Number of damaged blocks.
     pub damaged: u64,
-    /// Statistics of their repair.
     pub repaired: RepairStats,
 }
 

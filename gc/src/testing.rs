@@ -60,13 +60,11 @@ pub struct TestCluster {
 
     /// Damage that disks confirm.
     pub reported: RefCell<Vec<DamagedBlock>>,
-    /// Damaged blocks.
     pub rotten: RefCell<BTreeSet<eggs_proto::BlockId>>,
     /// Repaired extents in order: their files, and where the lost blocks were.
     pub repaired: RefCell<Vec<(InodeId, Vec<DiskId>)>>,
     /// Checked blocks in order.
     pub checked: RefCell<Vec<ExtentBlock>>,
-    /// The collector that acts.
     node: Cell<u32>,
     /// Interventions, each before the collector's request with this number.
     pub meanwhile: RefCell<Vec<(u64, Deed)>>,
@@ -317,7 +315,6 @@ impl TestCluster {
     }
 }
 
-/// Undeletes.
 impl TestCluster {
     pub fn only_version(&self, dir: InodeId) -> OldVersion {
         let (after, limit) = (None, 10);
@@ -442,7 +439,6 @@ impl TestCluster {
         }
     }
 
-    /// The blocks of a file of one extent.
     pub fn blocks(&self, file: InodeId) -> Vec<ExtentBlock> {
         let query = ShardQuery::Extents {
             file,

@@ -38,7 +38,6 @@ const VERSIONS_PARALLEL: usize = 16;
 /// Most old versions of one directory that a pass collects.
 const VERSIONS_MAX: usize = 16_384;
 
-/// The result for one directory.
 #[derive(Debug, Default)]
 struct DirectoryResult {
     stats: PassStats,

@@ -31,7 +31,6 @@ impl Codec {
         Ok(Self { scheme, parity })
     }
 
-    /// The scheme.
     pub const fn scheme(&self) -> Scheme {
         self.scheme
     }

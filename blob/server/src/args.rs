@@ -71,13 +71,10 @@ pub struct Args {
 /// A disk of the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskArg {
-    /// Its class.
     pub class: StorageClass,
-    /// Its directory.
     pub path: PathBuf,
 }
 
-/// Not a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a disk is `hdd:PATH` or `flash:PATH`")]
 pub struct BadDisk;

@@ -38,10 +38,8 @@ const REMEMBERED: Duration = Duration::from_secs(600);
 /// The owner of a block, as a client claims: a file and the first byte of its extent.
 pub(crate) type BlockOwner = (InodeId, u64);
 
-/// The result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CheckResult {
-    /// The block is intact.
     Intact,
     /// The block is damaged, missing or unreadable.
     Damaged,
@@ -49,12 +47,10 @@ pub(crate) enum CheckResult {
     Unknown,
 }
 
-/// What follows from a report.
 #[derive(Debug)]
 pub(crate) enum ReportDecision {
     /// The block is known already, or was checked recently.
     Known,
-    /// Too many reports are pending.
     TooMany,
     /// The caller has to check the block.
     Check(PendingCheck),
@@ -122,7 +118,6 @@ impl DamageReports {
         self.0.lock().damaged.remove(&block);
     }
 
-    /// Number of damaged blocks.
     pub(crate) fn len(&self) -> usize {
         self.0.lock().damaged.len()
     }
@@ -143,7 +138,6 @@ impl PendingCheck {
         self.block
     }
 
-    /// Records the result of the check.
     pub(crate) fn record_result(self, finding: CheckResult, now: Instant) {
         let mut state = self.damage.0.lock();
         let owners = state.checking.remove(&self.block).unwrap_or_default();

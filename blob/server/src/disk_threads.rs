@@ -22,7 +22,6 @@ use std::time::{Duration, Instant};
 use eggs_proto::hello::PeerRole;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-/// Most threads of one disk.
 const THREADS_MAX: usize = 8;
 /// Most threads of each kind of work, in the order of the kinds.
 const THREADS_PER_KIND_MAX: [usize; KINDS] = [THREADS_MAX - 2, THREADS_MAX - 2, 2, 1, 1];
@@ -39,7 +38,6 @@ const IDLE: Duration = Duration::from_secs(10);
 /// Small stacks suffice, because threads keep large buffers on the heap.
 const STACK_BYTES: usize = 256 << 10;
 
-/// Kinds of work on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WorkKind {
     /// Reads of pages for a client.
@@ -72,7 +70,6 @@ pub(crate) struct Overloaded;
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// The threads of one disk.
 pub(crate) struct DiskThreads(Arc<PoolShared>);
 
 struct PoolShared {

@@ -25,7 +25,6 @@ const QUEUE_MAX: usize = 256;
 /// Age from which a report is withheld. The registry then sees the disk as silent.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(10);
 
-/// A disk in service.
 pub struct ServedDisk {
     pub disk: Disk,
     pub(crate) standing: DiskStanding,
@@ -39,7 +38,6 @@ pub struct ServedDisk {
     report: Mutex<Option<(Instant, DiskUsage)>>,
 }
 
-/// All disks of this process.
 #[derive(Clone)]
 pub struct ServedDisks {
     disks: Arc<BTreeMap<DiskId, Arc<ServedDisk>>>,
@@ -87,7 +85,6 @@ impl ServedDisks {
         Ok(Self { left_out, ..served })
     }
 
-    /// Serves open disks.
     pub fn new(disks: Vec<Disk>) -> anyhow::Result<Self> {
         let mut served = BTreeMap::new();
         for disk in disks {

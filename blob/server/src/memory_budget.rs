@@ -66,7 +66,6 @@ struct WaitingRequest<'a> {
 }
 
 impl MemoryBudget {
-    /// Creates a budget of this many bytes.
     pub fn new(bytes: u64) -> Self {
         Self(Arc::new(BudgetInner {
             state: Mutex::new(BudgetState {

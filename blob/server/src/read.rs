@@ -38,7 +38,6 @@ pub(crate) struct PageRequest {
 }
 
 impl BlockServer {
-    /// Reads pages of a block.
     pub(crate) async fn read_block(
         &self,
         peer: &Peer,

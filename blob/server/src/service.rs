@@ -75,11 +75,9 @@ pub struct BlockServer {
 
 type AdmissionRule = Box<dyn Fn(&ClientIdentity) -> (AdmissionVerdict, RateLimits) + Send + Sync>;
 
-/// A reply and its pages.
 pub(crate) type BlockResponse = (BlockReply, Bulk);
 
 impl BlockServer {
-    /// Creates the server of these disks.
     pub fn new(disks: ServedDisks, metrics: BlockMetrics, limits: DiskLimits) -> Self {
         Self {
             disks,
@@ -398,7 +396,6 @@ const fn request_label(message: &BlockRequest) -> &'static str {
     }
 }
 
-/// Updates the gauges of the disks.
 pub(crate) fn update_gauges(metrics: &BlockMetrics, disks: &ServedDisks) {
     let usages: Vec<_> = disks.all().filter_map(|served| served.usage()).collect();
     let sum = |part: fn(&eggs_block_store::DiskUsage) -> u64| {

@@ -114,7 +114,6 @@ impl BlockFile {
         Some(Self { file, size, packed })
     }
 
-    /// Offset of the data in the file.
     pub(crate) fn data_offset(&self) -> u64 {
         self.packed.map_or(0, PackPlace::data_offset)
     }

@@ -22,7 +22,6 @@ const _: () = assert!(STEP_BYTES.is_multiple_of(PAGE_BYTES));
 pub struct BlockSummary {
     /// Bytes of data.
     pub size: u64,
-    /// Checksum over all data.
     pub checksum: Checksum,
 }
 

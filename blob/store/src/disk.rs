@@ -49,7 +49,6 @@ pub struct Disk {
     _lock: File,
 }
 
-/// One of the directories of block files.
 #[derive(Debug, Default)]
 pub(crate) struct BlockDirectory {
     /// Held while a name appears or disappears, so that writes, erasures and counters agree.
@@ -94,7 +93,6 @@ impl Disk {
         Self::load_contents(paths, *options, label, lock)
     }
 
-    /// Opens an existing disk.
     pub fn open(path: &Path, options: &DiskOptions) -> Result<Self, OpenError> {
         let lock = lock_directory(path)?;
         let paths = DiskPaths::new(path);
@@ -154,27 +152,22 @@ impl Disk {
         Ok(disk)
     }
 
-    /// The disk's label.
     pub const fn label(&self) -> &DiskLabel {
         &self.label
     }
 
-    /// The id of the disk.
     pub const fn id(&self) -> DiskId {
         self.label.disk_id
     }
 
-    /// The disk's storage class.
     pub const fn class(&self) -> StorageClass {
         self.label.class
     }
 
-    /// The disk's failure domain.
     pub const fn domain(&self) -> FailureDomainId {
         self.label.domain
     }
 
-    /// The disk's directory.
     pub fn path(&self) -> &Path {
         &self.paths.root
     }
@@ -208,7 +201,6 @@ impl Disk {
         self.refuse_if_missing()
     }
 
-    /// Counts an I/O error.
     pub(crate) fn count_error(&self, action: &'static str, source: io::Error) -> StoreError {
         self.counters.io_errors.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(disk = %self.paths.root.display(), error = %source, "failed to {action}");

@@ -16,7 +16,6 @@ pub struct EraseOrder {
     pub facts: BlockFacts,
     /// Expiry of the last capability for writing it.
     pub write_expiry: Time,
-    /// The permission to erase it.
     pub capability: MacTag,
 }
 

@@ -11,50 +11,33 @@ pub enum OpenError {
     /// A call to the system failed.
     #[error("{action} {path}: {source}")]
     Io {
-        /// The operation.
         action: &'static str,
         /// Its file or directory.
         path: PathBuf,
-        /// The error of the system.
         source: io::Error,
     },
-    /// Another process uses the disk.
     #[error("disk {0} is in use by another process: stop that one first")]
     InUse(PathBuf),
-    /// The directory has no label.
     #[error("{0} is not an EggsFS disk: it holds no file `label`")]
     NotADisk(PathBuf),
     /// The directory for a new disk is not empty.
     #[error("{0} cannot be made an EggsFS disk: it is not empty")]
     NotEmpty(PathBuf),
-    /// The label is malformed.
     #[error(
         "the label of disk {path} is damaged ({reason}): restore it from a copy, its key is nowhere else"
     )]
-    DamagedLabel {
-        /// The disk.
-        path: PathBuf,
-        /// What is wrong.
-        reason: String,
-    },
-    /// The disk has another format version.
+    DamagedLabel { path: PathBuf, reason: String },
     #[error(
         "disk {path} has format version {found}, but this program writes version {newest}: install the eggsblocks that has written it"
     )]
     Version {
-        /// The disk.
         path: PathBuf,
-        /// Its format version.
         found: u32,
-        /// The newest supported version.
         newest: u32,
     },
-    /// The label has another storage class.
     #[error("disk {path} is labelled {labelled} but was given as {given}")]
     Class {
-        /// The disk.
         path: PathBuf,
-        /// Class in the label.
         labelled: eggs_proto::StorageClass,
         /// Class in the options.
         given: eggs_proto::StorageClass,
@@ -92,9 +75,7 @@ pub enum StoreError {
     /// The disk failed. The error is counted, and a failed fsync or change fences the disk.
     #[error("{action}: {source}")]
     Io {
-        /// The operation.
         action: &'static str,
-        /// The error of the system.
         source: io::Error,
     },
     /// An earlier fsync or change failed, so the disk acknowledges no writes.

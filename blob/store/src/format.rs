@@ -29,13 +29,11 @@ const STEP_PAGES: usize = 8;
 const MAGIC: [u8; 8] = *b"EGGSBLK\n";
 const VERSION: u32 = 1;
 
-/// The contents of a footer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Footer {
     pub block: BlockId,
     /// Bytes of data.
     pub size: u64,
-    /// Checksum over the data.
     pub checksum: Checksum,
     /// Checksum over the page checksums.
     pub sums: Checksum,
@@ -44,10 +42,8 @@ pub struct Footer {
 /// Why a footer is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadFooter {
-    /// The magic is missing.
     #[error("no footer")]
     Magic,
-    /// The format version is unknown.
     #[error("block file version {0} is not understood")]
     Version(u32),
     /// Its checksum does not match.
@@ -56,7 +52,6 @@ pub enum BadFooter {
 }
 
 impl Footer {
-    /// Encodes the footer.
     pub fn encode(&self) -> [u8; FOOTER_BYTES] {
         let mut out = [0; FOOTER_BYTES];
         out[0..8].copy_from_slice(&MAGIC);
@@ -70,7 +65,6 @@ impl Footer {
         out
     }
 
-    /// Decodes and verifies a footer.
     pub fn decode(bytes: &[u8; FOOTER_BYTES]) -> Result<Self, BadFooter> {
         if bytes[0..8] != MAGIC {
             return Err(BadFooter::Magic);
@@ -122,7 +116,6 @@ pub fn build_trailer(block: BlockId, data: &[u8]) -> (Vec<u8>, Checksum) {
     (out, checksum)
 }
 
-/// Returns true if a block may have this size.
 pub(crate) const fn is_block_size(size: u64) -> bool {
     size > 0 && size.is_multiple_of(PAGE_BYTES as u64) && size <= BLOCK_BYTES_MAX
 }

@@ -41,11 +41,8 @@ impl DiskLayout {
 pub struct DiskLabel {
     /// Id of the disk: random, never zero.
     pub disk_id: DiskId,
-    /// The disk's random key.
     pub key: DiskKey,
-    /// The disk's storage class.
     pub class: StorageClass,
-    /// The disk's failure domain.
     pub domain: FailureDomainId,
     /// The format of the disk when it was opened.
     pub layout: DiskLayout,
@@ -57,7 +54,6 @@ struct VersionOnly {
     format_version: u32,
 }
 
-/// The label as JSON.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct LabelText {
@@ -69,7 +65,6 @@ struct LabelText {
 }
 
 impl DiskLabel {
-    /// Creates the label of a new disk.
     pub(crate) fn generate(class: StorageClass, domain: FailureDomainId) -> io::Result<Self> {
         let mut key = [0; 32];
         getrandom::fill(&mut key).map_err(io::Error::other)?;
@@ -86,7 +81,6 @@ impl DiskLabel {
         })
     }
 
-    /// Reads the label of a disk.
     pub(crate) fn read(paths: &DiskPaths) -> Result<Self, OpenError> {
         let path = || paths.root.clone();
         let bytes = match read_limited(&paths.label) {

@@ -17,7 +17,6 @@ use crate::{Disk, StoreError};
 pub struct BlockList {
     /// Ids in ascending order with bytes of data; zero bytes for a file with an invalid length.
     pub blocks: Vec<(BlockId, u64)>,
-    /// Whether more blocks follow.
     pub more: bool,
 }
 

@@ -17,7 +17,6 @@ use crate::access::BlockFile;
 
 const OPEN_MAX: usize = 256;
 
-/// The open files of one disk.
 #[derive(Debug)]
 pub(crate) struct OpenBlocks(Mutex<Cache<BlockId, Arc<BlockFile>>>);
 
@@ -28,7 +27,6 @@ impl Default for OpenBlocks {
 }
 
 impl OpenBlocks {
-    /// The file of a block, if it is open.
     pub fn get(&self, block: BlockId) -> Option<Arc<BlockFile>> {
         self.0.lock().get(&block).cloned()
     }

@@ -44,7 +44,6 @@ impl DiskOptions {
         }
     }
 
-    /// The reserve on a file system of this size.
     pub(crate) fn reserve_of(&self, file_system_bytes: u64) -> u64 {
         let default = (file_system_bytes / 100).min(Self::RESERVE_BYTES_MAX);
         self.reserve_bytes.unwrap_or(default)

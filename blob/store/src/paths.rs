@@ -23,7 +23,6 @@ pub(crate) const WATERMARK_PREFIX: &str = "upto-";
 /// Number of directories that block files are spread over.
 pub(crate) const SLOTS: usize = 256;
 
-/// The paths of a disk.
 #[derive(Debug)]
 pub(crate) struct DiskPaths {
     pub root: PathBuf,
@@ -79,17 +78,14 @@ pub(crate) const fn slot_of(block: BlockId) -> usize {
     (block.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as usize
 }
 
-/// Parses the name of a block file.
 pub(crate) fn parse_block(name: &str) -> Option<BlockId> {
     parse_hex(name).map(BlockId)
 }
 
-/// Parses the name of a pack.
 pub(crate) fn parse_pack(name: &str) -> Option<u32> {
     parse_hex(name)?.try_into().ok()
 }
 
-/// Parses the name of a tombstone.
 pub(crate) fn parse_tombstone(name: &str) -> Option<Tombstone> {
     let (block, until) = name.split_once('-')?;
     Some(Tombstone {

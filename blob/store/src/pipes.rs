@@ -14,12 +14,10 @@ pub(crate) const PIPE_BYTES: usize = 1 << 20;
 /// page cache.
 const PIPES_MAX: usize = 32;
 
-/// A pipe.
 #[derive(Debug)]
 pub(crate) struct Pipe {
     pub read: OwnedFd,
     pub write: OwnedFd,
-    /// Bytes in the pipe.
     pub held: usize,
 }
 

@@ -14,7 +14,6 @@ use crate::{Disk, StoreError};
 /// Pages of a block, unverified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockPages {
-    /// The pages.
     pub bytes: Bytes,
     /// Expected checksum of each page.
     pub checksums: Vec<Checksum>,

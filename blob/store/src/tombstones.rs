@@ -72,7 +72,6 @@ impl TombstoneSet {
         erased.check_write(order.facts.block, order.expiry)
     }
 
-    /// Number of tombstones.
     pub fn len(&self) -> usize {
         self.erased.lock().tombstone_count()
     }

@@ -21,9 +21,7 @@ pub struct DiskUsage {
     pub available_bytes: u64,
     /// Bytes of blocks.
     pub used_bytes: u64,
-    /// Number of blocks.
     pub blocks: u64,
-    /// Number of tombstones.
     pub tombstones: u64,
     /// I/O errors since the disk was opened.
     pub io_errors: u64,
@@ -31,7 +29,6 @@ pub struct DiskUsage {
     pub fenced: bool,
 }
 
-/// Counters of a disk.
 #[derive(Debug, Default)]
 pub(crate) struct DiskCounters {
     pub blocks: AtomicU64,
@@ -62,7 +59,6 @@ impl Drop for SpaceReservation<'_> {
 }
 
 impl DiskCounters {
-    /// Counts the blocks of a disk.
     pub fn scan_disk(paths: &DiskPaths) -> Result<Self, OpenError> {
         let counters = Self::default();
         for slot in 0..SLOTS {

@@ -178,7 +178,6 @@ impl Disk {
         }
     }
 
-    /// Verifies what the disk has of the block.
     fn verify_stored(&self, facts: &BlockFacts) -> Result<StoredCopy, StoreError> {
         let certified = BlockSummary {
             size: facts.size,

@@ -16,7 +16,6 @@ use rustix::io::Errno;
 /// How data reaches the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteMode {
-    /// Through the page cache.
     Cached,
     /// Directly from the caller's buffer, where the file system supports it.
     Direct,

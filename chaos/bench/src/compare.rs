@@ -19,7 +19,6 @@ const TURN: Duration = Duration::from_secs(2);
 /// All turns of one cluster take this many times longer than a single measurement.
 const LONGER: u32 = 3;
 
-/// One of the compared clusters, with its dataset.
 #[derive(Clone, Copy)]
 pub struct ComparedCluster<'a> {
     pub plan: &'a MetadataPlan<'a>,

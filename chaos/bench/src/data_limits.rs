@@ -29,7 +29,6 @@ pub struct DataLimits {
     pub xxh64: f64,
     /// Encoding parity for `10+4`, per gigabyte of data.
     pub encode: f64,
-    /// Writing new files.
     pub files: f64,
 }
 

@@ -25,7 +25,6 @@ pub struct SpreadFiles {
 }
 
 impl SpreadFiles {
-    /// Creates the files.
     pub async fn make(plan: &MetadataPlan<'_>, files: u64) -> Result<Self> {
         let dirs = make_directories(&plan.machines[0], "crowd", plan.directories).await?;
         let spread_files = Self { dirs, files };
@@ -47,7 +46,6 @@ impl SpreadFiles {
         Ok(spread_files)
     }
 
-    /// Directory and name of a file.
     fn file(&self, n: u64) -> Result<(InodeId, Name)> {
         let dir = self.dirs[usize::try_from(n)? % self.dirs.len()];
         Ok((dir, name(n.to_string())?))

@@ -18,7 +18,6 @@ use crate::{cpu, disk};
 
 /// Creates in flight.
 const CLIENTS: usize = 256;
-/// Removals in flight.
 const REMOVALS: usize = 256;
 
 /// Reports time, memory and disk space of the entries.

@@ -55,7 +55,6 @@ use crate::metadata::{MetaPart, MetadataPlan};
 use crate::report::BenchReport;
 use crate::workloads::BenchDataset;
 
-/// Files of the cluster with few files.
 const FEW_FILES: u64 = 40_000;
 
 /// Measures a cluster that it starts itself.

@@ -59,7 +59,6 @@ impl MetaPart {
     }
 }
 
-/// A metadata measurement.
 #[derive(Clone, Copy)]
 pub struct MetadataPlan<'a> {
     pub cluster: &'a TestCluster,
@@ -71,12 +70,10 @@ pub struct MetadataPlan<'a> {
     pub clients: &'a [usize],
     /// Directories that the work is spread over.
     pub directories: usize,
-    /// The measured parts.
     pub parts: &'a [MetaPart],
 }
 
 impl<'a> MetadataPlan<'a> {
-    /// All operations.
     pub fn operations(&self) -> Vec<BenchOperation> {
         let operations = self.parts.iter().flat_map(|part| part.operations());
         operations.copied().collect()
@@ -123,7 +120,6 @@ impl<'a> MetadataPlan<'a> {
         self.clients.iter().max().map_or(1, |most| *most.min(&64))
     }
 
-    /// A round with this many clients.
     pub const fn round(&self, clients: usize) -> BenchRound<'a> {
         BenchRound {
             cluster: self.cluster,

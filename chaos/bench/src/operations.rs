@@ -21,7 +21,6 @@ pub fn name(text: impl Into<String>) -> Result<Name> {
     Name::new(text.into()).context("make a name")
 }
 
-/// Makes a directory.
 pub async fn make_directory(client: &Client, parent: InodeId, name: &Name) -> Result<InodeId> {
     let attributes = NewAttributes {
         mode: 0o755,

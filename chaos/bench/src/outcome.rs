@@ -9,7 +9,6 @@ use eggs_harness::TestCluster;
 use crate::cpu;
 use crate::report::BenchReport;
 
-/// The unit of a figure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CountedUnit {
     Operations,
@@ -43,7 +42,6 @@ pub struct UsageMeter<'a> {
 /// How to treat compactions that are due after a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LateTables {
-    /// Ignore them.
     Left,
     /// Wait for them and count them, so that they do not disturb the next round.
     Counted,

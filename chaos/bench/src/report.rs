@@ -34,7 +34,6 @@ impl BenchReport {
         }
     }
 
-    /// Prints a table.
     pub fn print_text(&self) {
         let width = self
             .rows
@@ -48,7 +47,6 @@ impl BenchReport {
         }
     }
 
-    /// Prints JSON.
     pub fn print_json(&self) {
         let rows: Vec<_> = self
             .rows

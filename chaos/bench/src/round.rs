@@ -21,7 +21,6 @@ pub struct BenchRound<'a> {
     pub late_tables: LateTables,
 }
 
-/// One client of a round.
 #[derive(Clone, Copy)]
 pub struct RoundClient<'a> {
     pub client: &'a Client,

@@ -29,7 +29,6 @@ pub enum BenchOperation {
     Lookup,
     /// Look up randomly chosen names of very many files. Few names repeat, so caches do not help.
     LookupDrawn,
-    /// Make directories in one directory.
     MakeDirectory,
     /// Rename files between two directories.
     Rename,
@@ -42,7 +41,6 @@ pub struct BenchDataset {
     dirs: Vec<InodeId>,
     /// A name that exists in all `dirs`.
     known: eggs_proto::Name,
-    /// Parent of new directories.
     parent: InodeId,
     listed: InodeId,
     /// Present in a cluster with very many files.
@@ -113,7 +111,6 @@ impl BenchDataset {
         self.dirs.len()
     }
 
-    /// Runs one round of an operation.
     pub async fn run(&self, work: BenchOperation, round: BenchRound<'_>) -> Result<RoundOutcome> {
         let number = self.rounds.fetch_add(1, Ordering::Relaxed);
         let done = match work {
@@ -224,7 +221,6 @@ async fn make_listed(client: &Client, dir: InodeId) -> Result<()> {
     Ok(())
 }
 
-/// Lists a directory repeatedly.
 pub async fn list(round: BenchRound<'_>, dir: InodeId) -> Result<RoundOutcome> {
     let meter = UsageMeter::begin(round.cluster)?;
     let (begin, requests, mut entries) = (Instant::now(), round.count_requests(), 0);

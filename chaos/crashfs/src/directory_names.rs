@@ -8,7 +8,6 @@ use crate::crash_policy::CrashPolicy;
 /// Number of a file or directory.
 pub type InodeNumber = u64;
 
-/// The names in one directory.
 #[derive(Clone, Debug, Default)]
 pub struct DirectoryNames {
     now: BTreeMap<OsString, InodeNumber>,
@@ -29,7 +28,6 @@ fn set(
 }
 
 impl DirectoryNames {
-    /// The inode of a name.
     pub fn get(&self, name: &OsStr) -> Option<InodeNumber> {
         self.now.get(name).copied()
     }
@@ -40,19 +38,16 @@ impl DirectoryNames {
         set(&mut self.now, name.to_owned(), to)
     }
 
-    /// All current names.
     pub fn iter(&self) -> impl Iterator<Item = (&OsStr, InodeNumber)> {
         self.now
             .iter()
             .map(|(name, number)| (name.as_os_str(), *number))
     }
 
-    /// Whether the directory has no names.
     pub fn is_empty(&self) -> bool {
         self.now.is_empty()
     }
 
-    /// Makes all names durable.
     pub fn sync(&mut self) {
         for (name, to) in self.unsynced.drain(..) {
             set(&mut self.durable, name, to);

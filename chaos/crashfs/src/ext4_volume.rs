@@ -44,7 +44,6 @@ impl Ext4Volume {
         Ok(None)
     }
 
-    /// The mount point.
     pub fn path(&self) -> &Path {
         &self.mounted
     }

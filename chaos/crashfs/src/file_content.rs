@@ -9,7 +9,6 @@ const SECTOR_BYTES: usize = 512;
 /// Protects the memory of the machine.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
-/// The content of one file.
 #[derive(Clone, Debug, Default)]
 pub struct FileContent {
     now: Vec<u8>,
@@ -24,7 +23,6 @@ enum ContentChange {
     Length(usize),
 }
 
-/// The end of a write.
 fn end(at: u64, len: u64) -> Result<usize, Errno> {
     let end = at.checked_add(len).filter(|end| *end <= FILE_BYTES_MAX);
     end.map(|end| end as usize).ok_or(Errno::FBIG)
@@ -87,7 +85,6 @@ impl FileContent {
         }
     }
 
-    /// Makes the content durable.
     pub fn sync(&mut self) {
         for change in self.unsynced.drain(..) {
             match change {

@@ -56,17 +56,14 @@ impl MountedCrashFs {
         }))
     }
 
-    /// The mount point.
     pub fn path(&self) -> &Path {
         &self.point
     }
 
-    /// The current power budget.
     pub fn power(&self) -> PowerBudget {
         lock(&self.state).power
     }
 
-    /// Cuts the power now.
     pub fn cut_power(&self) {
         lock(&self.state).power.cut();
     }

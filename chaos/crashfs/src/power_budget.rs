@@ -20,7 +20,6 @@ impl PowerBudget {
         }
     }
 
-    /// Unlimited power.
     pub const fn endless() -> Self {
         Self::for_changes(u64::MAX)
     }
@@ -35,12 +34,10 @@ impl PowerBudget {
         self.off
     }
 
-    /// Cuts the power now.
     pub const fn cut(&mut self) {
         self.off = true;
     }
 
-    /// Fails without power.
     pub(crate) const fn check(&self) -> Result<(), Errno> {
         if self.off { Err(Errno::IO) } else { Ok(()) }
     }

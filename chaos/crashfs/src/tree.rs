@@ -9,7 +9,6 @@ use crate::crash_policy::CrashPolicy;
 use crate::directory_names::{DirectoryNames, InodeNumber};
 use crate::file_content::FileContent;
 
-/// The root directory.
 pub const ROOT: InodeNumber = 1;
 /// Most names of one file in a directory. Only a power cut leaves more than one.
 const LINKS_MAX: u64 = 16;
@@ -37,7 +36,6 @@ pub struct NodeFacts {
     pub kind: NodeKind,
 }
 
-/// Kind of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeKind {
     File,
@@ -53,7 +51,6 @@ pub struct ListedName<'a> {
     pub name: &'a OsStr,
 }
 
-/// A name in a directory.
 #[derive(Clone, Copy, Debug)]
 pub struct EntryName<'a> {
     pub dir: InodeNumber,
@@ -100,7 +97,6 @@ impl CrashTree {
         }
     }
 
-    /// The content of a file.
     pub(crate) fn content(&self, file: InodeNumber) -> Result<&FileContent, Errno> {
         match &self.node(file)?.body {
             NodeBody::File(content) => Ok(content),
@@ -108,7 +104,6 @@ impl CrashTree {
         }
     }
 
-    /// The content of a file, for changes.
     pub(crate) fn content_mut(&mut self, file: InodeNumber) -> Result<&mut FileContent, Errno> {
         match &mut self.nodes.get_mut(&file).ok_or(Errno::STALE)?.body {
             NodeBody::File(content) => Ok(content),

@@ -19,11 +19,9 @@ use crate::shard::{SHARD, Session};
 /// A fuzz target.
 #[derive(Clone, Copy)]
 pub struct MessageFamily {
-    /// The name of its program.
     pub name: &'static str,
     /// Handles an input, and panics if it does harm.
     pub run: fn(&[u8]),
-    /// Builds its first inputs.
     pub inputs: fn() -> Vec<Vec<u8>>,
 }
 

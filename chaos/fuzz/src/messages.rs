@@ -11,7 +11,6 @@ const MESSAGES_MAX: usize = 48;
 pub struct Message<'a> {
     /// Its meaning depends on the family.
     pub tag: u8,
-    /// The encoded message.
     pub body: &'a [u8],
 }
 

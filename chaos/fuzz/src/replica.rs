@@ -3,7 +3,6 @@
 use eggs_machine::{Command, CommandHeader, MemoryStore, StateMachine};
 use eggs_proto::{RequestId, Time};
 
-/// One replica.
 #[derive(Default)]
 pub(crate) struct FuzzedReplica {
     pub(crate) store: MemoryStore,

@@ -106,7 +106,6 @@ fn fine<T>(result: Result<T, Fault>) -> T {
     result.expect("no request may stop a replica")
 }
 
-/// The key of all disks.
 pub(crate) fn key() -> DiskKey {
     DiskKey::new([9; 32])
 }
@@ -151,7 +150,6 @@ impl Default for Session {
 }
 
 impl Session {
-    /// Asks for a change.
     pub fn change(&mut self, origin: PeerRole, change: ShardChange) -> Result<ShardReply, Refusal> {
         self.sequence += 1;
         let id = RequestId {
@@ -161,7 +159,6 @@ impl Session {
         self.ask(origin, ShardRequest::change(id, change))
     }
 
-    /// Asks.
     pub fn ask(&mut self, origin: PeerRole, request: ShardRequest) -> Result<ShardReply, Refusal> {
         let tag = match origin {
             PeerRole::Client => 0,
@@ -181,7 +178,6 @@ impl Session {
         key().sign(Statement::Written, facts)
     }
 
-    /// All of it.
     pub fn into_input(self) -> Vec<u8> {
         self.input
     }

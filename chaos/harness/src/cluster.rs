@@ -26,7 +26,6 @@ use crate::{eventually, get_json, until};
 /// Longest run of any command, with room for a loaded machine.
 const COMMAND: Duration = Duration::from_secs(900);
 
-/// Options of a test cluster.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ClusterOptions<'a> {
     /// Further options for `eggsrun`.
@@ -146,7 +145,6 @@ impl TestCluster {
         command
     }
 
-    /// Starts the same cluster again.
     pub fn start_again(&self) -> Result<()> {
         self.start_with(&[])
     }
@@ -159,7 +157,6 @@ impl TestCluster {
             .map(drop)
     }
 
-    /// The cluster's directory.
     pub fn dir(&self) -> PathBuf {
         self.home.path().join("cluster")
     }
@@ -171,17 +168,14 @@ impl TestCluster {
         Ok(dir)
     }
 
-    /// Where it is mounted.
     pub fn mount(&self) -> PathBuf {
         self.dir().join("mnt")
     }
 
-    /// The first registry replica.
     pub fn registry(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.registry_port))
     }
 
-    /// The dashboard.
     pub fn http(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.http_port))
     }
@@ -192,7 +186,6 @@ impl TestCluster {
         Credentials::from_file(&secret, PeerRole::Client).context("read the client secret")
     }
 
-    /// A client of the library.
     pub async fn client(&self) -> Result<Client> {
         self.client_at(self.registry()).await
     }
@@ -295,7 +288,6 @@ impl TestCluster {
         run(&mut command, COMMAND).with_context(|| format!("{shell} -c '{line}'"))
     }
 
-    /// The pid of a process.
     pub fn pid(&self, name: &str) -> Result<Pid> {
         let path = self.dir().join("run").join(format!("{name}.pid"));
         let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
@@ -406,7 +398,6 @@ impl TestCluster {
         Ok(found)
     }
 
-    /// All blocks in these files.
     pub fn blocks(&self) -> Result<Vec<crate::StoredBlock>> {
         let files = self.block_files()?;
         let blocks = files.iter().map(|file| crate::StoredBlock::all_in(file));

@@ -5,14 +5,12 @@ use xxhash_rust::xxh64::xxh64;
 /// Pseudo-random bytes. Equal seeds give equal bytes, and no two pages are equal.
 #[derive(Clone, Copy, Debug)]
 pub struct SeededContent {
-    /// Seed of the content.
     pub seed: u64,
     /// Length in bytes.
     pub bytes: usize,
 }
 
 impl SeededContent {
-    /// Generates the bytes.
     pub fn make(&self) -> Vec<u8> {
         let words = self.bytes.div_ceil(8) as u64;
         let mut out = Vec::with_capacity(words as usize * 8);

@@ -33,12 +33,10 @@ impl ExtraMount {
         Ok(mount)
     }
 
-    /// The number of its process.
     pub fn pid(&self) -> u32 {
         self.process.id()
     }
 
-    /// Where it is mounted.
     pub fn point(&self) -> &Path {
         &self.point
     }

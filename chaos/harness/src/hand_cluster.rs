@@ -243,7 +243,6 @@ impl HandCluster {
             .retain(|name, _| !names.contains(&name.as_str()));
     }
 
-    /// Kills all processes of a host.
     pub fn kill_host(&mut self, host: usize) {
         self.running.retain(|_, process| process.host != host);
     }

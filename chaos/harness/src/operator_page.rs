@@ -9,7 +9,6 @@ use anyhow::{Context, Result, ensure};
 #[derive(Clone, Copy, Debug)]
 pub struct OperatorPage<'a>(pub &'a str);
 
-/// A command of a page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PageCommand {
     /// The command, without its comment.

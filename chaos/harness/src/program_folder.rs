@@ -40,7 +40,6 @@ impl ProgramFolder {
         Ok(folder)
     }
 
-    /// The folder.
     pub fn path(&self) -> PathBuf {
         self.home.path().to_path_buf()
     }

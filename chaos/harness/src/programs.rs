@@ -23,11 +23,8 @@ pub fn program_dir() -> Result<PathBuf> {
 /// The result of a program that ended.
 #[derive(Debug)]
 pub struct ProgramOutput {
-    /// Exit status.
     pub status: ExitStatus,
-    /// Standard output.
     pub stdout: String,
-    /// Standard error.
     pub stderr: String,
 }
 

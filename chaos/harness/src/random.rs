@@ -24,7 +24,6 @@ impl Random {
         self.0.random_range(low..high.max(low + 1))
     }
 
-    /// True with this probability, in percent.
     pub fn percent(&mut self, chance: u64) -> bool {
         self.between(0, 100) < chance
     }

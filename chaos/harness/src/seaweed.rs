@@ -25,10 +25,8 @@ pub struct SeaweedServer {
 }
 
 impl SeaweedServer {
-    /// The name of the bucket.
     pub const BUCKET: &str = "backup";
 
-    /// Returns the program, if it is installed.
     pub fn find_program() -> Option<PathBuf> {
         let home = || Some(PathBuf::from(std::env::var_os("HOME")?).join(".cache/eggsfs"));
         let cache = std::env::var_os("EGGSFS_CACHE")
@@ -97,7 +95,6 @@ impl SeaweedServer {
         Ok(())
     }
 
-    /// Kills the process.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().ok(); // it has ended by itself, then

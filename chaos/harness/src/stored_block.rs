@@ -13,7 +13,6 @@ const PAGE_BYTES: u64 = 4096;
 /// A block in a file of its own, or in a pack.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredBlock {
-    /// The file.
     pub path: PathBuf,
     /// Where its data begins in the file.
     offset: u64,

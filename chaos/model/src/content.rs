@@ -8,7 +8,6 @@ use eggs_proto::{Checksum, InodeId, InvalidArgument, PAGE_BYTES, Refusal, TAIL_B
 use crate::{Entry, File, Model, ModelVersion, Piece};
 
 impl Model {
-    /// The content of a published file.
     pub fn content(&self, file: InodeId) -> Result<Vec<Piece>, Refusal> {
         match self.files.get(&file) {
             Some(File::Published(content)) => Ok(content.clone()),

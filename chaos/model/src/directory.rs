@@ -5,10 +5,8 @@ use std::collections::BTreeMap;
 use eggs_proto::shard::{NameScope, VersionKind};
 use eggs_proto::{InodeId, Name};
 
-/// A directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directory {
-    /// Current names.
     pub entries: BTreeMap<Name, InodeId>,
     /// Names that are reserved for transient files.
     pub reserved: BTreeMap<Name, InodeId>,

@@ -2,12 +2,10 @@
 
 use eggs_proto::Checksum;
 
-/// A piece of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Piece {
     /// Bytes.
     Bytes(Vec<u8>),
-    /// Zeros.
     Zeros(u64),
     /// Bytes in blocks. The model keeps only their checksums.
     Blocks {
@@ -25,14 +23,11 @@ pub enum Piece {
 pub enum File {
     /// Being written, without a name.
     Transient {
-        /// The content so far.
         content: Vec<Piece>,
         /// Offset of the first piece whose blocks may not be written yet.
         unproved: Option<u64>,
     },
-    /// Visible.
     Published(Vec<Piece>),
-    /// A symlink.
     Symlink(Vec<u8>),
 }
 

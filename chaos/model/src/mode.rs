@@ -3,7 +3,6 @@
 /// Permission bits and owners of an inode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mode {
-    /// Permission bits.
     pub mode: u32,
     pub uid: u32,
     pub gid: u32,

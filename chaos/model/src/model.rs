@@ -15,14 +15,12 @@ use crate::{Directory, File, Mode, ModelSnapshot, ModelVersion, Piece};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub dir: InodeId,
-    /// The name in it.
     pub name: Name,
 }
 
 /// The target of a transient file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// A new file.
     Name(Entry, Replace),
     /// The next version of an inode, if the name still belongs to it.
     Version(Entry, InodeId),
@@ -33,15 +31,11 @@ pub enum Target {
 pub struct Model {
     /// All directories. Removed ones stay until they are collected.
     pub directories: BTreeMap<InodeId, Directory>,
-    /// All files and symlinks.
     pub files: BTreeMap<InodeId, File>,
-    /// Extended attributes.
     pub xattrs: BTreeMap<InodeId, BTreeMap<XattrName, Vec<u8>>>,
     /// Permissions and owners after `chmod` or `chown`. Other inodes have their first ones.
     pub modes: BTreeMap<InodeId, Mode>,
-    /// Policies set on directories.
     pub policies: BTreeMap<InodeId, BTreeMap<PolicyKind, Policy>>,
-    /// The snapshots of all directories.
     pub snapshots: BTreeMap<SnapshotId, ModelSnapshot>,
 }
 
@@ -81,7 +75,6 @@ impl Model {
         self.attached(dir).map(|_| ())
     }
 
-    /// Adds a transient file.
     pub fn started(&mut self, file: InodeId) {
         let empty = File::Transient {
             content: Vec::new(),
@@ -136,7 +129,6 @@ impl Model {
         Ok(())
     }
 
-    /// Aborts a transient file.
     pub fn abort(&mut self, file: InodeId) -> Result<(), Refusal> {
         self.transient(file)?;
         self.free_reserved(file);
@@ -245,7 +237,6 @@ impl Model {
         self.enter(&at, file, Replace::Files)
     }
 
-    /// Number of names of a file.
     pub fn links(&self, file: InodeId) -> usize {
         let entries = self
             .directories
@@ -327,7 +318,6 @@ impl Model {
         Ok(self.policies.entry(dir).or_default())
     }
 
-    /// Sets a policy.
     pub fn set_policy(&mut self, dir: InodeId, policy: Policy) -> Result<(), Refusal> {
         policy.validate().map_err(Refusal::BadPolicy)?;
         self.policies_of(dir)?.insert(policy.kind(), policy);
@@ -358,7 +348,6 @@ impl Model {
         Ok(())
     }
 
-    /// Removes an extended attribute.
     pub fn remove_xattr(&mut self, inode: InodeId, name: &XattrName) -> Result<(), Refusal> {
         let removed = self.xattrs_of(inode)?.remove(name);
         removed.map(drop).ok_or(Refusal::NoAttribute)
@@ -376,7 +365,6 @@ impl Model {
         self.files.insert(inode, file);
     }
 
-    /// Adds a new directory.
     pub fn made_directory(&mut self, at: &Entry, dir: InodeId) {
         self.enter(at, dir, Replace::Never)
             .expect("`may_enter` was asked");

@@ -20,13 +20,11 @@ pub struct ModelSnapshot {
 /// An inode at the moment of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InodeCopy {
-    /// The names in a directory.
     pub entries: BTreeMap<Name, InodeId>,
     /// The content of a file or symlink.
     pub file: Option<File>,
     /// Permissions and owners, if they are not the first ones.
     pub mode: Option<Mode>,
-    /// Extended attributes.
     pub xattrs: BTreeMap<XattrName, Vec<u8>>,
 }
 
@@ -71,7 +69,6 @@ impl Model {
         self.snapshots.insert(id, snapshot);
     }
 
-    /// Makes a snapshot visible.
     pub fn publish_snapshot(&mut self, id: SnapshotId) -> Result<(), Refusal> {
         let snapshot = self.snapshots.get_mut(&id).ok_or(Refusal::NoSnapshot)?;
         snapshot.is_published = true;

@@ -58,7 +58,6 @@ impl BlockOwners {
 }
 
 impl Model {
-    /// The inodes that old versions below a directory own.
     pub fn old_versions_below(&self, dir: InodeId) -> BTreeSet<InodeId> {
         let Some(directory) = self.directories.get(&dir) else {
             return BTreeSet::new();

@@ -47,7 +47,6 @@ pub enum HostKind {
     Gateway,
 }
 
-/// A host with its mount.
 pub struct SimHost {
     pub id: u64,
     pub kind: HostKind,
@@ -428,7 +427,6 @@ impl FileDescription {
         Box::pin(fs.set_lock(self.opened.handle, request, None)).await
     }
 
-    /// A process closes one descriptor.
     pub async fn flush(&self, process: u64, facts: ProcessFacts) -> FsResult<()> {
         if self.opened.flags.contains(FopenFlags::FOPEN_NOFLUSH) {
             return Ok(());

@@ -26,7 +26,6 @@ use crate::dice;
 pub const SHARD: ShardId = ShardId(0);
 pub const DIR: InodeId = InodeId::ROOT;
 pub const NO_FAULT: &str = "a shard in memory has no fault";
-/// The key of all disks.
 pub const DISK_KEY: DiskKey = DiskKey::new([7; 32]);
 const DISKS: u32 = 4;
 

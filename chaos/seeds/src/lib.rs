@@ -18,9 +18,7 @@ pub const FAILED_CHAOS_RUNS: &[&str] = &[
 /// A randomized test. Those that use proptest keep their failures in `proptest-regressions`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SeededTest {
-    /// Simulated clusters.
     Simulation,
-    /// Two simulated mounts.
     MountSimulation,
     /// System calls on real mounts, compared with a model.
     MountModel,

@@ -84,7 +84,6 @@ impl World {
         }
     }
 
-    /// How a process is.
     fn heartbeat(&self, node: NodeId) -> ProcessReport {
         let leads = |group: &GroupId| {
             let process = self.processes.get(&node);
@@ -104,7 +103,6 @@ impl World {
         }
     }
 
-    /// Disks that a process serves.
     fn disks_of(&self, node: NodeId) -> impl Iterator<Item = &Disk> {
         let serves = move |disk: &&Disk| disk.node == node && !disk.dead;
         self.disks.values().filter(serves)

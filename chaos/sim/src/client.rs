@@ -59,7 +59,6 @@ pub type Outcome<T> = Result<T, Failure>;
 
 /// One client, or the collector.
 pub struct Client {
-    /// Where it lives.
     pub sim: Sim,
     /// Its place in the network.
     pub node: NodeId,
@@ -88,7 +87,6 @@ impl Client {
         self.id
     }
 
-    /// Names the next change.
     pub fn next_id(&self) -> RequestId {
         let sequence = self.sequence.get() + 1;
         self.sequence.set(sequence);
@@ -177,7 +175,6 @@ impl Client {
         }
     }
 
-    /// Asks a shard.
     pub async fn query(
         &self,
         shard: ShardId,
@@ -248,7 +245,6 @@ impl Client {
         Err(Failure::TooLate)
     }
 
-    /// Runs a transaction.
     pub async fn transact(&self, operation: CdcOperation, deadline_us: u64) -> Outcome<CdcReply> {
         let deadline_us = self.sim.with(|world| {
             let is_gone = world.random.permille(GONE_PERMILLE);
@@ -280,7 +276,6 @@ impl Client {
         }
     }
 
-    /// Sets the state of a disk.
     pub async fn set_disk(
         &self,
         disk_id: DiskId,
@@ -293,7 +288,6 @@ impl Client {
             .await
     }
 
-    /// Asks the registry.
     pub async fn registry(
         &self,
         request: RegistryCall,
@@ -327,7 +321,6 @@ impl Client {
         }
     }
 
-    /// Writes a block as it is certified.
     pub async fn write_block(&self, block: &PlacedBlock) -> Outcome<MacTag> {
         let request = BlockRequest::Write {
             facts: block.facts,

@@ -23,7 +23,6 @@ const BELIEF_US_MAX: u64 = 2_500_000;
 pub const DISKS: u32 = 6;
 
 impl World {
-    /// Starts all processes.
     pub fn populate(&mut self) {
         for role in [ProcessRole::Shard, ProcessRole::Cdc, ProcessRole::Registry] {
             for index in 0..REPLICAS {
@@ -68,7 +67,6 @@ impl World {
         self.coverage.hit(format!("{} died", node.role().prefix()));
     }
 
-    /// Starts a dead process.
     pub(crate) fn start(&mut self, node: NodeId) {
         if let Some(process) = self.processes.get_mut(&node).filter(|p| !p.up) {
             process.up = true;
@@ -79,7 +77,6 @@ impl World {
         }
     }
 
-    /// Ends a fault.
     pub(crate) fn mend(&mut self, mend: &Mend) {
         match mend {
             Mend::Start(node) => self.start(*node),
@@ -94,7 +91,6 @@ impl World {
         }
     }
 
-    /// Ends all faults.
     pub fn mend_all(&mut self) {
         self.network.reconnect();
         for process in self.processes.values_mut() {

@@ -18,7 +18,6 @@ const STALLED_US: u64 = 50_000;
 
 /// Outcome of a batch.
 enum CallEnding {
-    /// Committed and answered.
     Committed,
     /// Committed, but the proposer never learns it.
     CommittedUnknown,

@@ -15,12 +15,10 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// Counts a state.
     pub fn hit(&mut self, state: impl Into<String>) {
         *self.hits.entry(state.into()).or_default() += 1;
     }
 
-    /// Number of hits.
     pub fn count(&self, state: &str) -> u64 {
         self.hits.get(state).copied().unwrap_or(0)
     }

@@ -16,11 +16,8 @@ pub const CAPACITY_BYTES: u64 = 1 << 40;
 /// One disk. Everything it holds is durable.
 #[derive(Debug)]
 pub struct Disk {
-    /// Id of the disk.
     pub disk_id: DiskId,
-    /// The process that serves it.
     pub node: NodeId,
-    /// Its failure domain.
     pub domain: FailureDomainId,
     /// Key for capabilities and proofs.
     pub key: DiskKey,
@@ -28,7 +25,6 @@ pub struct Disk {
     pub available_bytes: u64,
     /// Blocks, as they were certified.
     pub blocks: BTreeMap<BlockId, BlockFacts>,
-    /// Blocks that it lost.
     pub lost: BTreeSet<BlockId>,
     /// Whether it ever lost a block.
     pub was_hit: bool,

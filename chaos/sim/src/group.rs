@@ -33,22 +33,17 @@ const BATCH_MAX: usize = 16;
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant)] // lives only in the queue of proposals
 pub enum Known {
-    /// A change of a shard.
     Shard {
         change: ShardChange,
-        /// Role of the client.
         origin: PeerRole,
     },
-    /// A command of the coordinator.
     Cdc(CdcCommand),
-    /// A command of the registry.
     Registry(RegistryCommand),
 }
 
 /// The receiver of an answer.
 #[derive(Clone, Debug)]
 pub enum Waiter {
-    /// No receiver.
     Nobody,
     /// A client on the network.
     Caller(Caller),
@@ -59,9 +54,7 @@ pub enum Waiter {
 /// A command with the receiver of its answer.
 #[derive(Clone, Debug)]
 pub struct Proposal {
-    /// The encoded command.
     pub command: Command,
-    /// The readable command.
     pub known: Known,
     /// The receiver of the answer.
     pub waiter: Waiter,
@@ -87,14 +80,10 @@ pub struct Queue {
     pub in_flight: Option<Batch>,
 }
 
-/// A replicated group.
 #[derive(Debug)]
 pub struct Group {
-    /// Id of the group.
     pub id: GroupId,
-    /// Processes with a replica.
     pub members: Vec<NodeId>,
-    /// The leader, if there is one.
     pub leader: Option<NodeId>,
     /// Number of leaders so far.
     pub term: u64,
@@ -109,7 +98,6 @@ pub struct Group {
     pub state: MemoryStore,
     /// Whether the state changed since the last check.
     pub changed: bool,
-    /// Proposals by process.
     pub queues: BTreeMap<NodeId, Queue>,
     /// All entries, if the run keeps them.
     pub log: Option<Vec<Entry>>,
@@ -118,7 +106,6 @@ pub struct Group {
     unseen: VecDeque<Entry>,
 }
 
-/// The processes that replicate a group.
 pub fn members(group: GroupId) -> Vec<NodeId> {
     let role = match group {
         GroupId::CDC => ProcessRole::Cdc,

@@ -8,40 +8,29 @@ use eggs_proto::shard::{CaptureQuery, CaptureReply, ShardCall, ShardReply};
 use eggs_proto::snapshot::SnapshotId;
 use eggs_proto::{CallResult, GroupId, ShardId};
 
-/// A request.
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant)] // lives only in the queue of events
 pub enum Request {
-    /// To a shard.
     Shard {
-        /// The request.
         call: ShardCall,
-        /// Role of the client.
         origin: PeerRole,
     },
     /// To the process that has pinned a shard for a snapshot.
     Capture(SnapshotId, ShardId, CaptureQuery),
-    /// To the coordinator.
     Cdc(CdcRequest),
-    /// To the registry.
     Registry(RegistryCall),
     /// To a disk. The content of a write is only its facts.
     Block(BlockRequest),
 }
 
-/// A response.
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant)] // lives only in the queue of events
 pub enum Response {
-    /// Of a shard.
     Shard(CallResult<ShardReply>),
     /// Of a pinned state.
     Captured(CallResult<CaptureReply>),
-    /// Of the coordinator.
     Cdc(CallResult<CdcReply>),
-    /// Of the registry.
     Registry(CallResult<RegistryReply>),
-    /// Of a disk.
     Block(BlockResult),
 }
 

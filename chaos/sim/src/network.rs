@@ -30,7 +30,6 @@ pub const FAIR: Weather = Weather {
     delay_us: 2_000,
 };
 
-/// A partition.
 #[derive(Clone, Debug)]
 struct Cut {
     side: BTreeSet<NodeId>,
@@ -38,7 +37,6 @@ struct Cut {
     one_way: bool,
 }
 
-/// The simulated network.
 #[derive(Debug)]
 pub struct Network {
     seed: u64,
@@ -50,7 +48,6 @@ pub struct Network {
 const LATE_US_MAX: u64 = 4_000_000;
 
 impl Network {
-    /// A healthy network.
     pub fn new(seed: u64) -> Self {
         Self {
             seed,
@@ -65,12 +62,10 @@ impl Network {
         self.weather = weather;
     }
 
-    /// Cuts off some nodes.
     pub fn cut(&mut self, number: u64, side: BTreeSet<NodeId>, one_way: bool) {
         self.cuts.insert(number, Cut { side, one_way });
     }
 
-    /// Ends a partition.
     pub fn mend(&mut self, number: u64) {
         self.cuts.remove(&number);
     }

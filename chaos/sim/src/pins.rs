@@ -13,7 +13,6 @@ use eggs_shard::{CaptureStates, answer_capture};
 use crate::coverage::label;
 use crate::world::World;
 
-/// The process that has the pin of each shard.
 pub(crate) type PinServers = BTreeMap<ShardId, NodeId>;
 
 impl World {
@@ -39,7 +38,6 @@ impl World {
         Some(holders)
     }
 
-    /// Drops the pins of a snapshot.
     pub(crate) fn drop_pins(&mut self, snapshot: SnapshotId) {
         for process in self.processes.values_mut() {
             process.memory.pins.retain(|(of, _), _| *of != snapshot);

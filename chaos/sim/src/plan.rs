@@ -16,7 +16,6 @@ pub struct Config {
     pub seed: u64,
     /// Simulated seconds of load.
     pub seconds: u64,
-    /// What the clients do.
     pub workload: Workload,
     /// Runs only these items of the plan. `None` means all.
     pub only: Option<BTreeSet<usize>>,
@@ -71,7 +70,6 @@ impl Config {
     }
 }
 
-/// Kinds of operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     CreateFile,
@@ -108,7 +106,6 @@ pub enum Operation {
     Edit,
     /// Saves a draft and ends it, while another client looks for its file.
     Draft,
-    /// Takes an advisory lock.
     Lock,
     /// Takes a lease of a directory, uses it and renews it.
     Lease,
@@ -118,7 +115,6 @@ pub enum Operation {
     DeleteSnapshot,
 }
 
-/// Kinds of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     Crash,
@@ -144,11 +140,9 @@ pub enum Fault {
 pub enum What {
     /// A client runs an operation.
     Operate(Operation),
-    /// A fault begins.
     Break(Fault),
 }
 
-/// An item of the plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Item {
     /// Time in milliseconds since the beginning.
@@ -159,10 +153,8 @@ pub struct Item {
     pub dice: u64,
 }
 
-/// The plan of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// Items by time.
     pub items: Vec<Item>,
     /// Largest clock error, in milliseconds.
     pub clock_ms_max: u64,

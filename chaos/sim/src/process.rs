@@ -19,18 +19,13 @@ use crate::tasks::Slot;
 /// A caller that waits for a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// Number of the call.
     pub call: u64,
-    /// Node of the caller.
     pub node: NodeId,
 }
 
-/// A server process.
 #[derive(Debug)]
 pub struct Process {
-    /// Node id.
     pub node: NodeId,
-    /// Whether it runs.
     pub up: bool,
     /// How often it was started.
     pub incarnation: u64,
@@ -40,7 +35,6 @@ pub struct Process {
     pub clock_jump_ms: i64,
     /// The process does not run until this true time.
     pub stalled_until_us: u64,
-    /// Memory of the process.
     pub memory: Memory,
 }
 
@@ -54,19 +48,15 @@ pub struct Memory {
     pub(crate) leaders: BTreeMap<ShardId, LeaderMemory>,
     /// The states of shards from which clients record snapshots.
     pub pins: BTreeMap<(SnapshotId, ShardId), MemoryStore>,
-    /// The date of the cluster.
     pub date: KeptDate,
     /// The steady time of the groups that it leads.
     pub steady: BTreeMap<GroupId, SteadyClock>,
-    /// Its copy of the cluster map.
     pub map: Arc<ClusterMap>,
-    /// Its copy of the keys of disks.
     pub keys: Rc<BTreeMap<DiskId, DiskKey>>,
     /// Callers that wait for the end of a transaction.
     pub waiters: BTreeMap<RequestId, Vec<Caller>>,
     /// Transactions that it drives as the leader of the coordinator.
     pub driven: DrivenTransactions,
-    /// The term of that leadership.
     pub driven_term: u64,
     /// Shards that have changed since its last round of tree totals.
     pub changed: BTreeSet<ShardId>,
@@ -107,7 +97,6 @@ pub(crate) struct ArrivedRequest {
 }
 
 impl Process {
-    /// A new process.
     pub fn new(node: NodeId) -> Self {
         Self {
             node,
@@ -120,7 +109,6 @@ impl Process {
         }
     }
 
-    /// The clocks of its host.
     pub fn clocks(&self, now_us: u64) -> HostClocks {
         let error_ms = self.clock_offset_ms + self.clock_jump_ms;
         HostClocks {
@@ -129,7 +117,6 @@ impl Process {
         }
     }
 
-    /// Whether it believes to lead a group.
     pub fn leads(&self, group: GroupId, now_us: u64) -> bool {
         let until = self.memory.leads.get(&group);
         self.up && until.is_some_and(|until| until.is_none_or(|until| now_us < until))

@@ -9,7 +9,6 @@ use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 pub struct Random(SplitMix64);
 
 impl Random {
-    /// Starts a stream.
     pub fn new(seed: u64) -> Self {
         Self(SplitMix64::seed_from_u64(seed))
     }

@@ -21,7 +21,6 @@ use crate::tasks::Tasks;
 use crate::totals::keep_totals;
 use crate::world::{Action, Event, World};
 
-/// Number of clients.
 pub const CLIENTS: u32 = 8;
 /// One more client, which may only write below one directory. It runs one in 25 operations.
 pub const RESTRICTED: NodeId = NodeId::new(ProcessRole::Client, CLIENTS);
@@ -38,17 +37,13 @@ const COLLECT_S: u64 = 900;
 /// Result of a run.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// The first violation.
     pub wrong: Option<String>,
     /// End of the run, in milliseconds since its beginning.
     pub ended_ms: u64,
     /// Hash of all events.
     pub hash: u64,
-    /// Number of events.
     pub events: u64,
-    /// Number of successful changes.
     pub acknowledged: u64,
-    /// Reached states.
     pub coverage: Coverage,
     /// The last events as text, in verbose runs.
     pub lines: Vec<String>,

@@ -220,7 +220,6 @@ impl World {
         self.propose_command(to, group, command, known, waiter);
     }
 
-    /// Proposes a command.
     pub(crate) fn propose_command(
         &mut self,
         to: NodeId,

@@ -16,12 +16,10 @@ use crate::world::{Event, World};
 pub struct Sim(Rc<RefCell<World>>);
 
 impl Sim {
-    /// Shares a world.
     pub fn new(world: World) -> Self {
         Self(Rc::new(RefCell::new(world)))
     }
 
-    /// Accesses the world.
     pub fn with<T>(&self, work: impl FnOnce(&mut World) -> T) -> T {
         work(&mut self.0.borrow_mut())
     }

@@ -18,7 +18,6 @@ use parking_lot::Mutex;
 type Ready = Arc<Mutex<VecDeque<u64>>>;
 type Work = Pin<Box<dyn Future<Output = ()>>>;
 
-/// All tasks of one simulation.
 #[derive(Default)]
 pub struct Tasks {
     tasks: BTreeMap<u64, (NodeId, Work)>,
@@ -47,7 +46,6 @@ impl Tasks {
         Waker::from(self.handle(task)).wake();
     }
 
-    /// Ends all tasks of a process.
     pub fn kill(&mut self, owner: NodeId) {
         self.tasks.retain(|_, (of, _)| *of != owner);
     }
@@ -66,12 +64,10 @@ impl Tasks {
         }
     }
 
-    /// Number of running tasks.
     pub fn len(&self) -> usize {
         self.tasks.len()
     }
 
-    /// Whether no task runs.
     pub fn is_empty(&self) -> bool {
         self.tasks.is_empty()
     }
@@ -98,7 +94,6 @@ struct Inner<T> {
 }
 
 impl<T> Slot<T> {
-    /// An empty slot.
     pub fn new() -> Self {
         let inner = Inner {
             value: None,

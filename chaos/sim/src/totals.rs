@@ -23,7 +23,6 @@ const DIRECTORIES_MAX: usize = 16;
 /// Of a thousand reports so many are sent again much later, by a process that was stalled before it
 /// sent them.
 const LATE_PERMILLE: u64 = 50;
-/// How late.
 const LATE_US_MAX: u64 = 20_000_000;
 
 /// Fraction of requests that fail although the network works, because a server is overloaded.
@@ -123,7 +122,6 @@ fn fails(client: &Client) -> bool {
 }
 
 impl World {
-    /// Notes that a process has accepted a change of a shard.
     pub(crate) fn note_change(&mut self, node: eggs_proto::NodeId, shard: ShardId) {
         if let Some(process) = self.processes.get_mut(&node) {
             process.memory.changed.insert(shard);

@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 
 use crate::world::{BEGIN_US, Event};
 
-/// Most lines that are kept.
 const LINES_MAX: usize = 200_000;
 
 /// Hash and text of the events.
@@ -61,7 +60,6 @@ impl Trace {
         }
     }
 
-    /// Adds a reply.
     pub fn reply(&mut self, bytes: &[u8]) {
         for chunk in bytes.chunks(8) {
             let mut word = [0; 8];

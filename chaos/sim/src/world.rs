@@ -24,38 +24,30 @@ use crate::trace::Trace;
 /// Start of the simulation in microseconds. Clocks can run backwards from here.
 pub const BEGIN_US: u64 = 1_000_000_000_000;
 
-/// An event of the simulation.
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant)] // lives only in the queue
 pub enum Event {
-    /// A request arrives.
     Request {
         /// The caller that waits for the response.
         caller: Caller,
-        /// The receiver.
         to: NodeId,
         request: Request,
         /// When the caller stops waiting. The request carries this deadline.
         deadline_us: u64,
     },
-    /// A response arrives.
     Response {
-        /// The caller that waits for it.
         caller: Caller,
         response: Response,
     },
     /// A call times out.
     Timeout(u64),
-    /// A task continues.
     Timer(Slot<()>),
     /// A request that waits at the leader of a shard may go on.
     Resume(NodeId, ShardId, RequestTicket),
     /// Replication of a batch ends, or would have ended.
     Commit {
         group: GroupId,
-        /// The proposing process.
         process: NodeId,
-        /// Number of the batch.
         batch: u64,
     },
     /// A disk executes a request.
@@ -63,7 +55,6 @@ pub enum Event {
         disk_id: DiskId,
         /// The process that received the request.
         node: NodeId,
-        /// Incarnation of this process.
         incarnation: u64,
         caller: Caller,
         request: eggs_proto::block::BlockRequest,
@@ -78,18 +69,14 @@ pub enum Event {
     Look,
     /// An item of the plan begins.
     Planned(usize),
-    /// A fault ends.
     Mend(Mend),
-    /// Invariants are checked.
     Check,
 }
 
 /// The fault that ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mend {
-    /// A process starts again.
     Start(NodeId),
-    /// A partition ends.
     Cut(u64),
     /// Message faults end.
     Weather,
@@ -145,12 +132,10 @@ pub struct World {
     pub now_us: u64,
     /// Stands for time 0 where production code needs an `Instant`. Only differences count.
     pub origin: Instant,
-    /// The restricted clients.
     pub identities: BTreeMap<NodeId, ClientIdentity>,
     /// Random numbers for all parts without their own stream.
     pub random: Random,
     pub network: Network,
-    /// Server processes.
     pub processes: BTreeMap<NodeId, Process>,
     /// Groups with at least one request.
     pub groups: BTreeMap<GroupId, Group>,
@@ -159,19 +144,16 @@ pub struct World {
     pub calls: BTreeMap<u64, Slot<Answer>>,
     /// Checks all committed commands, reads and answers.
     pub oracle: Oracle,
-    /// Reached states.
     pub coverage: Coverage,
     /// Hash and text of all events.
     pub trace: Trace,
     /// Tasks that the main loop must start.
     pub actions: Vec<Action>,
-    /// The first violation.
     pub wrong: Option<String>,
     /// Longest replication, in microseconds.
     pub log_delay_us: u64,
     /// Whether groups keep their logs, to apply them again.
     pub keep_logs: bool,
-    /// Operations in progress.
     pub open_operations: usize,
     queue: BinaryHeap<Queued>,
     numbers: u64,
@@ -181,7 +163,6 @@ pub struct World {
 pub const LOG_DELAY_US: u64 = 8_000;
 
 impl World {
-    /// An empty world.
     pub fn new(seed: u64, verbose: bool) -> Self {
         let mut random = Random::new(seed);
         let network = Network::new(random.word());
@@ -213,7 +194,6 @@ impl World {
         (self.now_us - BEGIN_US) / 1000
     }
 
-    /// Records the first violation.
     pub fn violate(&mut self, what: impl FnOnce() -> String) {
         if self.wrong.is_none() {
             self.wrong = Some(what());
@@ -230,7 +210,6 @@ impl World {
         });
     }
 
-    /// Returns a unique number.
     pub const fn number(&mut self) -> u64 {
         self.numbers += 1;
         self.numbers
@@ -262,7 +241,6 @@ impl World {
         self.groups.iter().filter_map(shard)
     }
 
-    /// Sends a response.
     pub fn respond(&mut self, from: NodeId, caller: Caller, response: Response) {
         for delay in self.network.ending(from, caller.node) {
             let response = response.clone();
@@ -297,7 +275,6 @@ impl World {
         slot
     }
 
-    /// Handles an event.
     pub fn handle(&mut self, event: Event) {
         self.trace.note(self.now_us, &event);
         match event {

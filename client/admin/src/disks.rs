@@ -17,7 +17,6 @@ use crate::format::{as_text, show_optional};
 use crate::outcome::ChangeReceipt;
 use crate::requests::fetch_map;
 
-/// All disks of the cluster.
 #[derive(Debug, Serialize)]
 #[serde(transparent)]
 pub struct DiskList {

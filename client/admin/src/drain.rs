@@ -18,7 +18,6 @@ use crate::session::AdminSession;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How to drain disks.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DrainOptions {
     /// Skip the check that the other disks can take the blocks.

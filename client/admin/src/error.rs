@@ -8,18 +8,15 @@ use eggs_client::ClientError;
 use eggs_cluster::GroupError;
 use eggs_rpc::{BadCredential, CredentialsError};
 
-/// The result of an administrative operation.
 pub type AdminResult<T> = Result<T, AdminError>;
 
 /// Why an administrative operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
-    /// A request to the cluster failed.
     #[error("cannot {action}: {source}")]
     Cluster {
         /// The attempted action, such as "list /data".
         action: String,
-        /// The error of the request.
         source: ClientError,
     },
     /// An operation on a local file failed.

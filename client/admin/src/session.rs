@@ -25,15 +25,12 @@ pub enum ProgressStep {
     Bytes(Option<u64>),
     /// Visits an unknown number of names.
     Search,
-    /// Waits for other processes.
     Wait,
 }
 
-/// Receives the progress of one step.
 pub trait StepProgress {
     /// Reports that `amount` more units are done.
     fn advance(&self, amount: u64);
-    /// Reports what the step is waiting for.
     fn report_delay(&self, reason: String);
 }
 

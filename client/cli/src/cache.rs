@@ -21,7 +21,6 @@ use crate::output::{OutputFormat, VerbResult};
 use crate::progress::copy_bar;
 
 const FILES_IN_FLIGHT: usize = 16;
-/// Most failures that are listed.
 const FAILURES_MAX: u64 = 100;
 
 #[derive(Debug, clap::Subcommand)]

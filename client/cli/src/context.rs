@@ -71,7 +71,6 @@ impl VerbContext {
         is_list.then_some(roots)
     }
 
-    /// Resolves a path.
     pub(crate) async fn resolve_path(
         &self,
         path: &OsStr,
@@ -89,7 +88,6 @@ impl VerbContext {
         Ok(found.with_path(action, path)?)
     }
 
-    /// Resolves the path of a directory.
     pub(crate) async fn resolve_directory(
         &self,
         path: &OsStr,

@@ -8,13 +8,10 @@ use eggs_client::{ClientError, PathCause, PathError};
 use eggs_proto::Refusal;
 use eggs_sync::{SyncCause, SyncError};
 
-/// Exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum ExitStatus {
-    /// All done.
     Fine = 0,
-    /// Not done.
     Failed = 1,
     /// The command line is invalid.
     Usage = 2,
@@ -41,9 +38,7 @@ impl From<ReportVerdict> for ExitStatus {
 pub enum VerbFailure {
     /// The reader of our output closed the pipe.
     BrokenPipe,
-    /// An error with a message.
     Message {
-        /// How the program ends.
         exit: ExitStatus,
         /// What happened, to what, and what to do.
         sentence: String,

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use eggs_client::credentials::default_secret_path;
 use eggs_proto::{ClusterMap, ProcessRole};
 
-/// Most addresses kept.
 const ADDRESSES_MAX: usize = 16;
 
 pub(crate) struct KnownRegistry {

@@ -93,7 +93,6 @@ impl CommandLine {
     }
 }
 
-/// Runs one command line.
 pub async fn run(args: CommandLine) -> ExitCode {
     let code = Box::pin(run_verb(args)).await.unwrap_or_else(|failure| {
         failure.print();

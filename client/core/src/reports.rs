@@ -28,7 +28,6 @@ const SEND_WAIT: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent reports.
 const IN_FLIGHT_MAX: usize = 4;
 
-/// Position of an extent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ExtentPosition {
     pub(crate) file: InodeId,
@@ -36,7 +35,6 @@ pub(crate) struct ExtentPosition {
     pub(crate) offset: u64,
 }
 
-/// Recent reports.
 #[derive(Debug)]
 pub(crate) struct DamageReports {
     recent: ExpiringMap<(DiskId, BlockId), ()>,

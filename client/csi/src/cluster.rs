@@ -25,7 +25,6 @@ pub(crate) async fn connect_cluster(
     connected.or_status("connect to the cluster")
 }
 
-/// The attributes of a new inode of root.
 pub(crate) const fn root_attributes(mode: u32) -> NewAttributes {
     NewAttributes {
         mode,

@@ -3,7 +3,6 @@
 /// Whether this build can have a bug.
 pub const COMPILED_IN: bool = cfg!(feature = "bugs");
 
-/// The bug of this process.
 pub static PLANTED: std::sync::OnceLock<MountBug> = std::sync::OnceLock::new();
 
 /// A deliberate bug.

@@ -26,7 +26,6 @@ use crate::tables::locks::MountLocks;
 use crate::tables::names::NameTable;
 use crate::takeover::{Ledger, MountPause};
 
-/// How the mount behaves.
 #[derive(Clone, Debug)]
 pub struct MountSettings {
     /// Whether programs see inode numbers of 32 bits, which are not unique.
@@ -41,7 +40,6 @@ pub struct MountSettings {
     pub subdirectory: String,
 }
 
-/// The file system.
 pub struct FileSystem {
     pub(crate) client: Client,
     /// The mounted directory. Only the adapter knows that the kernel has another number for it.

@@ -34,14 +34,11 @@ impl std::fmt::Display for MirrorSide {
 /// Why a mirror failed.
 #[derive(Debug, thiserror::Error)]
 pub enum MirrorError {
-    /// A request to a cluster failed.
     #[error("cannot {action} at the {side}: {source}")]
     Cluster {
-        /// The cluster.
         side: MirrorSide,
         /// A verb with its object.
         action: String,
-        /// The failure.
         source: ClientError,
     },
     /// The target cluster has no room.
@@ -58,7 +55,6 @@ pub enum MirrorError {
     Bucket {
         /// A verb with its object.
         action: String,
-        /// The failure.
         source: Box<object_store::Error>,
     },
     /// A file or directory could not be copied, and the others would fail, too.
@@ -75,10 +71,8 @@ pub enum MirrorError {
         "{0} does not answer a ranged read with that range, so no restore would work; use another S3 service"
     )]
     NoRanges(String),
-    /// The marker of a bucket is damaged.
     #[error("{object} is damaged; {remedy}")]
     DamagedRecord {
-        /// The address of the object.
         object: String,
         /// What the operator can do.
         remedy: &'static str,
@@ -95,7 +89,6 @@ pub enum MirrorError {
     /// The mirror makes only the last directory of the target's path.
     #[error("the directory above {0} does not exist; make it with `eggscli mkdir -p`")]
     NoParent(String),
-    /// The bucket has no marker.
     #[error("{0} holds no mirror, or has lost all snapshots; check the bucket and the prefix")]
     NoMirror(String),
     /// The target has a later snapshot that the source has never had.
@@ -104,7 +97,6 @@ pub enum MirrorError {
          restored or replaced, or the target is the mirror of another directory. {CHOICES}"
     )]
     Diverged {
-        /// Its address.
         target: String,
         /// The newest such snapshot.
         name: Name,
@@ -114,12 +106,7 @@ pub enum MirrorError {
         "{target} has the snapshot {name:?}, which is newer than all of the source. If it was \
          deleted on purpose, take a new one. {CHOICES}"
     )]
-    TargetAhead {
-        /// Its address.
-        target: String,
-        /// Its newest snapshot.
-        name: Name,
-    },
+    TargetAhead { target: String, name: Name },
     /// The directory of the target has a change that no snapshot explains.
     #[error(
         "another program has changed {path:?} in {target}, or an interrupted mirror whose snapshot \
@@ -127,7 +114,6 @@ pub enum MirrorError {
          the better state, take a snapshot there, and mirror it in the other direction"
     )]
     ChangedByOthers {
-        /// Its address.
         target: String,
         /// One of the changed entries.
         path: PathBuf,
@@ -136,24 +122,16 @@ pub enum MirrorError {
     #[error(
         "{bucket} has format {format}, which this release cannot read; use the eggscli that wrote it"
     )]
-    UnknownFormat {
-        /// Its address.
-        bucket: String,
-        /// The number of its format.
-        format: u32,
-    },
+    UnknownFormat { bucket: String, format: u32 },
     /// The key does not fit the bucket.
     #[error("{bucket} {problem}")]
     WrongKey {
-        /// Its address.
         bucket: String,
         /// How the key differs, and what to do.
         problem: &'static str,
     },
-    /// The file has no usable key.
     #[error("cannot use the key file {path}: {problem}")]
     KeyFile {
-        /// The file.
         path: String,
         /// What is wrong, and what to do.
         problem: String,
@@ -168,7 +146,6 @@ pub enum MirrorError {
         place: String,
         name: Name,
     },
-    /// The source has nothing to send.
     #[error("{0} has no snapshots; make one with `eggscli snapshot create`, or give --every")]
     NothingToSend(String),
 
@@ -180,10 +157,8 @@ pub enum MirrorError {
     )]
     CopyDiffers(Name),
 
-    /// The tree exceeds a limit.
     #[error("{what} is too large for a mirror: {limit}")]
     TooLarge {
-        /// The directory.
         what: String,
         /// The limit, and what to do.
         limit: &'static str,

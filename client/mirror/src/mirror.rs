@@ -22,7 +22,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// Where a mirror sends snapshots.
 pub enum MirrorTarget {
-    /// A directory of a cluster.
     Cluster(ClusterTarget),
     /// A bucket, or a prefix in one.
     Bucket(MirrorBucket),
@@ -31,7 +30,6 @@ pub enum MirrorTarget {
 /// What happens if the target has snapshots or changes that the source does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForeignTarget {
-    /// The mirror fails.
     Refuse,
     /// The target belongs to this source from now on. Its snapshots stay, and a new one saves its
     /// changes.
@@ -53,7 +51,6 @@ pub struct MirrorOptions {
     pub patience: Duration,
 }
 
-/// A snapshot that has arrived.
 #[derive(Clone, Debug)]
 pub struct SentSnapshot {
     /// Its name at the target.
@@ -89,15 +86,12 @@ pub enum MirrorEvent<'a> {
 
 /// Sends the snapshots of one source to one target.
 pub struct Mirror<'a> {
-    /// Has the snapshots.
     pub source: MirrorSource,
-    /// Receives them.
     pub target: MirrorTarget,
     /// What to send and to keep.
     pub options: MirrorOptions,
     /// The progress and the limit of the rate.
     pub transfer: &'a TransferState,
-    /// Receives each event.
     pub on_event: &'a dyn Fn(MirrorEvent<'_>),
 }
 

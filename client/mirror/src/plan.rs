@@ -35,15 +35,12 @@ pub enum SnapshotCondition {
 /// A snapshot at a source or a target.
 #[derive(Clone, Debug)]
 pub struct SnapshotSummary {
-    /// Its name there.
     pub name: Name,
     /// Its identity, its date and its parent.
     pub lineage: SnapshotLineage,
     /// Its digest. A cluster may not have computed it yet.
     pub digest: Option<MerkleDigest>,
-    /// Its files and symlinks.
     pub files: u64,
-    /// The bytes of its files.
     pub bytes: u64,
     /// Whether it can be restored.
     pub condition: SnapshotCondition,
@@ -51,7 +48,6 @@ pub struct SnapshotSummary {
     pub(crate) arrived: Time,
     /// Whether a mirror has brought it there.
     pub(crate) is_copy: bool,
-    /// Its root, if it is in a cluster.
     pub(crate) root: Option<InodeId>,
 }
 
@@ -106,7 +102,6 @@ impl MissingEntries {
         }
     }
 
-    /// Adds the entries of the directory `dir`.
     pub(crate) fn add_below(&mut self, dir: &Path, other: &Self) {
         let count = self.count.saturating_add(other.count);
         for (path, reason) in &other.listed {
@@ -116,7 +111,6 @@ impl MissingEntries {
     }
 }
 
-/// The snapshots that one side has, and has had.
 #[derive(Debug, Default)]
 pub(crate) struct SideSnapshots {
     /// In the order of their arrival.
@@ -210,7 +204,6 @@ impl SideSnapshots {
     }
 }
 
-/// A date for a name.
 pub(crate) fn show_date(date: Time) -> String {
     let time = jiff::Timestamp::from_millisecond(date.0.try_into().unwrap_or(i64::MAX));
     time.unwrap_or(jiff::Timestamp::MAX)
@@ -218,7 +211,6 @@ pub(crate) fn show_date(date: Time) -> String {
         .to_string()
 }
 
-/// The snapshots of both sides.
 #[derive(Clone, Copy)]
 pub(crate) struct BothSides<'a> {
     pub(crate) source: &'a SideSnapshots,

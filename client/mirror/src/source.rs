@@ -56,9 +56,7 @@ impl ClusterSource {
 
 /// Where a mirror takes snapshots from.
 pub enum MirrorSource {
-    /// A directory of a cluster.
     Cluster(ClusterSource),
-    /// A bucket that a mirror has written.
     Bucket(MirrorBucket),
 }
 

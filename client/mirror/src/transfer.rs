@@ -64,7 +64,6 @@ impl TransferState {
         self.files.load(Ordering::Relaxed)
     }
 
-    /// The bytes that were transferred.
     pub fn sent_bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }

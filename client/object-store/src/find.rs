@@ -21,7 +21,6 @@ pub struct FoundObject {
     pub key: String,
     /// Its file, which may have other content by now. It is a directory if the key ends with `/`.
     pub inode: InodeId,
-    /// Its content.
     pub version: ObjectVersion,
     /// When the key got this file.
     pub named: FileTime,

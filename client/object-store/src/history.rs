@@ -33,9 +33,7 @@ pub enum HistoryEntry {
 /// A described version or delete marker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyVersion {
-    /// A version, with its record.
     Object(FoundObject),
-    /// A delete marker.
     Marker {
         id: VersionId,
         /// Its number in the history of the name.
@@ -46,7 +44,6 @@ pub enum KeyVersion {
 }
 
 impl KeyVersion {
-    /// Its id in a tree with versioning.
     pub fn id(&self) -> VersionId {
         match self {
             Self::Object(object) => VersionId::of_object(object),

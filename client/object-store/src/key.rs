@@ -60,7 +60,6 @@ impl ObjectKey {
         })
     }
 
-    /// The names of the directories that lead to it.
     pub(crate) fn directories(&self) -> &[Name] {
         &self.directories
     }

@@ -36,10 +36,8 @@ pub struct KeyListing<'a> {
     pub wanted: usize,
 }
 
-/// An entry of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyEntry {
-    /// An object, with its record.
     Object(FoundObject),
     /// The versions of a key, in a listing of versions.
     History(KeyHistory),

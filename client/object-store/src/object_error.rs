@@ -9,7 +9,6 @@ use crate::BadKey;
 /// Why an operation on an object failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ObjectError {
-    /// No object has the key.
     #[error("there is no object '{key}'")]
     NotFound { key: String },
     /// The key was to be created, and is taken.
@@ -18,10 +17,8 @@ pub enum ObjectError {
     /// The object is another version than the caller has seen.
     #[error("object '{key}' does not have the expected version; read it again")]
     Changed { key: String },
-    /// Other clients have changed the key, or removed its directory, again and again.
     #[error("other clients keep changing '{key}' or its directory; try again")]
     Contended { key: String },
-    /// The directory of the tree was removed.
     #[error("the directory of {tree} no longer exists")]
     NoTree { tree: String },
     /// EggsFS cannot hold both `a` and `a/b`.
@@ -29,13 +26,8 @@ pub enum ObjectError {
         "'{key}' cannot be written: a prefix of it is an object, or it is a directory with objects"
     )]
     InTheWay { key: String },
-    /// No object can have the key.
     #[error("the key '{key}' is invalid: {why}")]
-    BadKey {
-        key: String,
-        /// What is wrong with it.
-        why: BadKey,
-    },
+    BadKey { key: String, why: BadKey },
     /// An attribute that EggsFS does not keep.
     #[error("object '{key}' cannot have the attribute {attribute}")]
     BadAttribute { key: String, attribute: String },

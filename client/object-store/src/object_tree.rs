@@ -133,7 +133,6 @@ impl ObjectTree {
         })
     }
 
-    /// The client that it uses.
     pub const fn client(&self) -> &Client {
         &self.client
     }

@@ -270,7 +270,6 @@ impl ObjectWriter {
         self.file.publish(publication).await
     }
 
-    /// The object that was published.
     pub(crate) fn published_object(
         &self,
         Published { inode, created }: Published,

@@ -27,7 +27,6 @@ const NAMED: [(Attribute, &str); 5] = [
     (Attribute::ContentLanguage, "user.http.content-language"),
 ];
 
-/// Tags, by their keys.
 pub type ObjectTags = BTreeMap<String, String>;
 
 /// What a writer says about an object.
@@ -40,7 +39,6 @@ pub type ObjectTags = BTreeMap<String, String>;
 /// | tags | `user.object-tags`, a JSON object |
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObjectProperties {
-    /// Headers and metadata.
     pub attributes: Attributes,
     /// The header `Expires`, as an HTTP date.
     pub expires: Option<String>,
@@ -235,7 +233,6 @@ impl ObjectTree {
         }
     }
 
-    /// Removes the properties that a directory has as an object.
     pub(crate) async fn clear_properties(&self, dir: InodeId) -> Result<(), ClientError> {
         let all = self.client.xattrs(dir).await?;
         let is_property = |one: &&Xattr| {

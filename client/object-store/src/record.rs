@@ -15,17 +15,14 @@ use crate::{ObjectVersion, UploadId};
 pub(crate) const RECORD: &str = "user.eggs.object";
 pub(crate) const PARTS: &str = "user.eggs.parts";
 
-/// The record of one content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectRecord {
     pub digest: ObjectDigest,
     /// True if it was written while versioning was off or suspended. Its version id is then `null`.
     pub is_null: bool,
-    /// The upload that has made it.
     pub upload: Option<UploadId>,
 }
 
-/// The digests of one content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectDigest {
     /// The MD5 sum of the content, or that of the MD5 sums of its parts.
@@ -36,7 +33,6 @@ pub struct ObjectDigest {
     pub checksum: Option<ObjectChecksum>,
 }
 
-/// An algorithm for checksums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChecksumKind {
     /// CRC-32/ISO-HDLC.
@@ -51,10 +47,8 @@ pub enum ChecksumKind {
     Sha256,
 }
 
-/// How a checksum is computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChecksumMethod {
-    /// The algorithm.
     pub kind: ChecksumKind,
     /// True if it runs over the checksums of the parts, and false if it runs over the content.
     pub is_composite: bool,
@@ -63,7 +57,6 @@ pub struct ChecksumMethod {
 /// A checksum of an object or a part.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectChecksum {
-    /// How it was computed.
     pub method: ChecksumMethod,
     /// Its value, big-endian.
     pub value: Vec<u8>,
@@ -79,7 +72,6 @@ pub struct PartSummary {
     pub checksum: Option<Vec<u8>>,
 }
 
-/// The stored form of a record.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct StoredRecord {
     id: u64,
@@ -112,7 +104,6 @@ impl StoredRecord {
     }
 }
 
-/// The stored form of the parts.
 #[derive(Serialize, Deserialize)]
 struct StoredParts {
     /// Sizes, each with the number of consecutive parts that have it.

@@ -60,9 +60,7 @@ impl Versioning {
 pub enum VersionId {
     /// The one that was made while versioning was off or suspended.
     Null,
-    /// An object with this content.
     Content(ObjectVersion),
-    /// A delete marker with this number.
     Marker(InodeId),
     /// Stands for a delete marker where a program outside of S3 has deleted this file.
     Absence(InodeId),

@@ -18,7 +18,6 @@ pub enum WriteMode {
 /// The rights of a handle that writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteAccess {
-    /// How it was opened.
     pub mode: WriteMode,
     /// The policy of the file's directory at that time.
     pub policy: EditPolicy,

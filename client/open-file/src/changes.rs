@@ -24,7 +24,6 @@ pub struct ChangedBytes {
 pub enum ByteSource {
     /// The content below the changes.
     Base,
-    /// A program has written it.
     Written,
     /// Nowhere: it is zeros.
     Hole,
@@ -46,7 +45,6 @@ impl ChangedBytes {
         self.end = self.end.max(size);
     }
 
-    /// Returns true if nothing is changed.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

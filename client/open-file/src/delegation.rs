@@ -34,11 +34,9 @@ pub struct ShardDelegation {
     /// The shard has delegated or renewed each directory after this time.
     renewed: Duration,
     queue: VecDeque<(DelegatedChange, ContentState)>,
-    /// The number of changes that the shard has applied.
     applied: u64,
     /// The last file that was queued, as long as it has its first name and so replaces no file.
     last_published: Option<ChangeNumber>,
-    /// The batch under way.
     sent: Option<SentBatch>,
 }
 
@@ -103,7 +101,6 @@ impl ShardDelegation {
         self.directories.get(&dir).copied()
     }
 
-    /// All its directories.
     pub fn directories(&self) -> impl ExactSizeIterator<Item = InodeId> {
         self.directories.keys().copied()
     }
@@ -196,7 +193,6 @@ impl ShardDelegation {
         }
     }
 
-    /// The number of the last change.
     pub fn last_change(&self) -> ChangeNumber {
         ChangeNumber(self.applied + self.queue.len() as u64)
     }

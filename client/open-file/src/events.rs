@@ -29,9 +29,7 @@ impl TableOwner {
 /// Where a write goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WritePosition {
-    /// To this offset.
     At(u64),
-    /// To the end of the file.
     End,
 }
 
@@ -84,7 +82,6 @@ impl OpenFile {
         }
     }
 
-    /// The offset of a write.
     pub fn offset_of(&self, position: WritePosition) -> u64 {
         match position {
             WritePosition::At(offset) => offset,
@@ -232,7 +229,6 @@ impl OpenFile {
         self.make_durable();
     }
 
-    /// Makes all changes durable.
     pub fn make_durable(&mut self) {
         self.raise_goal(StoreGoal::Durable);
     }

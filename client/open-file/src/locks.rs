@@ -8,7 +8,6 @@
 use eggs_proto::shard::{LockKind, LockRange};
 use serde::{Deserialize, Serialize};
 
-/// A lock of this mount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HeldLock {
     /// A process for a record lock of POSIX, otherwise an open file.
@@ -17,11 +16,9 @@ pub struct HeldLock {
     pub handle: u64,
     /// The process, for `F_GETLK`.
     pub process: u32,
-    /// What is locked, and how.
     pub range: LockRange,
 }
 
-/// A change of the locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockRequest {
     /// Takes a lock, in place of those that its owner has of these bytes.
@@ -32,7 +29,6 @@ pub enum LockRequest {
     Release(u64),
 }
 
-/// The locks of one file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FileLocks(Vec<HeldLock>);
 
@@ -42,7 +38,6 @@ impl FileLocks {
         Self(held)
     }
 
-    /// All locks.
     pub fn held(&self) -> &[HeldLock] {
         &self.0
     }

@@ -57,7 +57,6 @@ pub struct OpenFile {
     pub(crate) waits: bool,
 }
 
-/// How a new file is created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NewFile {
     /// With `O_TRUNC` or `O_EXCL`: it replaces a file that another host creates meanwhile.
@@ -95,11 +94,9 @@ pub(crate) enum StoreDeferral {
 pub(crate) enum StoreGoal {
     #[default]
     None,
-    /// All changes are durable.
     Durable,
     /// The name of the file leads all hosts to one inode.
     Named,
-    /// The replacement is shown.
     Shown,
     /// The replacement is an old version.
     SetAside,
@@ -116,12 +113,10 @@ pub(crate) enum WriteConflict {
     DraftLost,
     /// The file no longer has the content of the base.
     Outdated,
-    /// It has this content.
     MergesWith(ContentStamp),
 }
 
 impl OpenFile {
-    /// A file that the cluster has, with this content.
     pub fn existing(content: ContentStamp) -> Self {
         Self {
             base: Some(content),
@@ -225,7 +220,6 @@ impl OpenFile {
         is_shown && self.base.is_some_and(|base| base.size == 0) && self.size() == 0
     }
 
-    /// Returns true if this handle is open for writing.
     pub fn has_handle(&self, handle: u64) -> bool {
         self.handles.contains_key(&handle)
     }

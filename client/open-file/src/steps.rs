@@ -53,7 +53,6 @@ pub enum FileStep {
     Reload,
 }
 
-/// The result of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepOutcome {
     /// It has succeeded, and the file or draft that it was about has this content.
@@ -62,7 +61,6 @@ pub enum StepOutcome {
     Outdated,
     /// The name of a new file is in use.
     NameTaken,
-    /// The draft has ended.
     DraftEnded,
     /// It has failed. The shell reports the error to the program that waits, if there is one.
     Failed,

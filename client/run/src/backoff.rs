@@ -14,7 +14,6 @@ pub struct RestartBackoff {
 }
 
 impl RestartBackoff {
-    /// Records a start.
     pub fn record_start(&mut self, now: u64) {
         self.started = now;
     }
@@ -31,7 +30,6 @@ impl RestartBackoff {
         self.next = now.saturating_add(delay);
     }
 
-    /// Whether the process may start now.
     pub fn may_start(&self, now: u64) -> bool {
         now >= self.next
     }

@@ -61,7 +61,6 @@ pub async fn start_process(layout: &ClusterLayout, name: &str) -> Result<()> {
     wait_until(name, || process::live_pid(layout, name).is_some()).await
 }
 
-/// Stops the whole cluster.
 pub async fn stop_cluster(layout: &ClusterLayout) -> Result<()> {
     let Some(supervisor) = lock::holder(layout)? else {
         if orphans::process_names(layout).is_ok_and(|names| !names.is_empty()) {

@@ -19,7 +19,6 @@ pub fn write_durably(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
         .with_context(|| format!("write {}", path.display()))
 }
 
-/// Removes a file, if it exists.
 pub fn remove_if_exists(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-/// Paths of one cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterLayout {
     dir: PathBuf,

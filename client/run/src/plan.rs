@@ -41,7 +41,6 @@ const METRICS: &str = "--http=127.0.0.1:0";
 /// A local cluster shows its status without a certificate and without a sign-in.
 const OPEN_DASHBOARD: &str = "--open-dashboard";
 
-/// A process to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProcessSpec {
     /// Name, such as `shard0`.
@@ -83,7 +82,6 @@ pub enum RegistryBootstrap {
     Anew,
 }
 
-/// Input of the plan.
 pub struct PlanInputs<'a> {
     pub layout: &'a ClusterLayout,
     pub shape: ClusterShape,

@@ -19,7 +19,6 @@ pub struct FreePorts {
     given: Vec<u16>,
 }
 
-/// The loopback address with a port.
 pub fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
@@ -65,7 +64,6 @@ impl FreePorts {
         }
     }
 
-    /// Returns any free port.
     pub fn claim_any(&mut self) -> Result<SocketAddr> {
         for _ in FIRST..LAST {
             let port = self.next;

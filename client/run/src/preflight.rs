@@ -8,7 +8,6 @@ use anyhow::{Context, Result, bail};
 use crate::layout::ClusterLayout;
 use crate::mounts;
 
-/// Makes the directories of a cluster.
 pub fn create_directories(layout: &ClusterLayout) -> Result<()> {
     for dir in [
         layout.dir().to_path_buf(),

@@ -12,11 +12,9 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::layout::ClusterLayout;
 
-/// The state of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProcessCondition {
     Running,
-    /// Stopped by a signal.
     Paused,
     Dead,
 }
@@ -55,7 +53,6 @@ fn belongs_to(pid: Pid, dir: &Path) -> bool {
     })
 }
 
-/// The state of a process.
 pub fn condition_of(pid: Pid) -> ProcessCondition {
     let stat = procfs::process::Process::new(pid.as_raw_nonzero().get()).and_then(|it| it.stat());
     match stat.ok().map(|it| it.state) {

@@ -19,7 +19,6 @@ pub enum StartProgress {
 }
 
 impl StartProgress {
-    /// Changes the line.
     pub fn show_line(&self, text: &str) {
         let (Self::Shown(_, file) | Self::Detached(file)) = self;
         fs::write(file, text).ok(); // only a hint
@@ -54,7 +53,6 @@ impl StatusLine {
         Self { spinner, printed }
     }
 
-    /// Changes the text.
     pub fn set(&mut self, text: &str) {
         if !self.spinner.is_hidden() {
             self.spinner.set_message(text.to_owned());

@@ -18,7 +18,6 @@ use crate::manifest::ClusterShape;
 pub struct ProcessRoster {
     /// Names of processes that joined. Some of them may have left.
     pub joined: Vec<String>,
-    /// Names of processes that left.
     pub left: Vec<String>,
     /// For each new registry process, the process that it replaced. It takes over the addresses.
     pub places: BTreeMap<String, String>,

@@ -77,7 +77,6 @@ impl StartWatch {
         }
     }
 
-    /// Records what the start waits for now.
     pub fn record_stage(&mut self, stage: StartStage, now: Instant) {
         if stage.rank() > self.best {
             (self.best, self.progressed) = (stage.rank(), now);

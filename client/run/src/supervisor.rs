@@ -84,7 +84,6 @@ impl ProcessSupervisor {
             .for_each(|slot| change(&mut slot.spec));
     }
 
-    /// Lets the mount start.
     pub fn release_mount(&mut self) {
         self.mount_held = false;
     }
@@ -97,7 +96,6 @@ impl ProcessSupervisor {
             .collect()
     }
 
-    /// Adds a process.
     pub fn add_process(&mut self, spec: ProcessSpec) {
         let at = self
             .slots

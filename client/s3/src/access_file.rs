@@ -17,7 +17,6 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 pub struct AccessEntry {
     /// What clients call the access key id.
     pub id: String,
-    /// What they sign with.
     pub secret: SecretKey,
     /// The directory below that of the server whose directories are the buckets of this key; empty
     /// for that of the server.
@@ -28,11 +27,9 @@ pub struct AccessEntry {
     pub read_only: bool,
 }
 
-/// The content of the file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct AccessFile {
-    /// The access keys.
     pub key: Vec<AccessEntry>,
     /// The buckets of the server's directory whose objects any client may list and read.
     pub public_buckets: Vec<String>,
@@ -43,32 +40,17 @@ pub struct AccessFile {
 pub enum AccessFileError {
     /// The file cannot be read.
     #[error("read the access keys in {}", path.display())]
-    Read {
-        /// The file.
-        path: PathBuf,
-        source: io::Error,
-    },
-    /// Others may read the secrets.
+    Read { path: PathBuf, source: io::Error },
     #[error("{} has mode {mode:o}, so others may read the secrets in it: chmod 600 it", path.display())]
-    Exposed {
-        /// The file.
-        path: PathBuf,
-        /// Its permissions.
-        mode: u32,
-    },
+    Exposed { path: PathBuf, mode: u32 },
     /// It is not what docs/use/s3.md describes. The source is left out: it could show a secret.
     #[error(
         "line {line} of {} is invalid: a [[key]] has an id and a secret, and may have a root and read-only; public-buckets comes before the keys",
         path.display()
     )]
-    Malformed {
-        /// The file.
-        path: PathBuf,
-        line: usize,
-    },
+    Malformed { path: PathBuf, line: usize },
 }
 
-/// Reads the access keys.
 pub fn read(path: &Path) -> Result<AccessFile, AccessFileError> {
     let failed = |source| AccessFileError::Read {
         path: path.to_owned(),

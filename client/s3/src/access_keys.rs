@@ -39,10 +39,8 @@ struct AccessKey {
 /// The list of access keys makes no sense.
 #[derive(Debug, thiserror::Error)]
 pub enum BadAccessKeys {
-    /// Two keys with the same id.
     #[error("the access key '{0}' is defined twice")]
     Twice(String),
-    /// The id is empty.
     #[error("an access key needs an id")]
     NoId,
     /// The secret could be guessed.
@@ -52,15 +50,10 @@ pub enum BadAccessKeys {
     ShortSecret(String),
     /// Not a directory below that of the server.
     #[error("the root of the access key '{id}' is not a valid path")]
-    Root {
-        /// The key.
-        id: String,
-        source: ObjectError,
-    },
+    Root { id: String, source: ObjectError },
 }
 
 impl AccessKeys {
-    /// Checks the keys.
     pub fn new(file: AccessFile) -> Result<Self, BadAccessKeys> {
         let mut keys = BTreeMap::new();
         for entry in file.key {

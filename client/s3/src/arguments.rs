@@ -66,7 +66,6 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    /// Connects to the cluster.
     pub async fn connect(&self) -> anyhow::Result<Client> {
         let first = self
             .registry

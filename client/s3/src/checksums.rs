@@ -45,7 +45,6 @@ macro_rules! with_checksum {
 }
 pub(crate) use with_checksum;
 
-/// The name of an algorithm.
 pub const fn name_of(kind: ChecksumKind) -> &'static str {
     match kind {
         ChecksumKind::Crc32 => ChecksumAlgorithm::CRC32,
@@ -56,7 +55,6 @@ pub const fn name_of(kind: ChecksumKind) -> &'static str {
     }
 }
 
-/// The algorithm with a name.
 pub fn kind_named(name: &str) -> S3Result<ChecksumKind> {
     let mut all = KINDS.into_iter();
     let found = all.find(|kind| name_of(*kind).eq_ignore_ascii_case(name));
@@ -68,12 +66,10 @@ pub fn kind_of(algorithm: Option<ChecksumAlgorithm>) -> S3Result<Option<Checksum
     algorithm.map(|name| kind_named(name.as_str())).transpose()
 }
 
-/// The algorithm of a method.
 pub fn algorithm_of(method: ChecksumMethod) -> ChecksumAlgorithm {
     ChecksumAlgorithm::from_static(name_of(method.kind))
 }
 
-/// The type of a method.
 pub fn type_of(method: ChecksumMethod) -> ChecksumType {
     ChecksumType::from_static(match method.is_composite {
         true => ChecksumType::COMPOSITE,
@@ -138,7 +134,6 @@ pub fn part_fields(object: &FoundObject, part: &PartSummary) -> Checksum {
     to_fields(checksum.as_ref(), 0)
 }
 
-/// The stored checksum of a described object.
 pub fn stored_checksum(object: &FoundObject) -> Option<&ObjectChecksum> {
     object.record.as_ref()?.digest.checksum.as_ref()
 }
@@ -171,13 +166,11 @@ impl ContentHasher {
         Self { md5, sums }
     }
 
-    /// Takes the next bytes.
     pub fn update(&mut self, bytes: &[u8]) {
         self.md5.update(bytes);
         self.sums.update(bytes);
     }
 
-    /// Ends the bytes.
     pub fn finish(self) -> ContentSums {
         ContentSums {
             md5: self.md5.finalize(),
@@ -238,7 +231,6 @@ pub async fn digest_of(
     Ok(hasher.finish().digest(kind))
 }
 
-/// The checksum of an object, from those of its parts.
 pub fn combine_parts(method: ChecksumMethod, parts: &[PartSummary]) -> ObjectChecksum {
     let values = parts
         .iter()

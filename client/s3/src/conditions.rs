@@ -15,13 +15,10 @@ pub const RACES_MAX: u32 = 16;
 
 /// What has to be so for an object to be read.
 pub struct ReadConditions {
-    /// `If-Match`
     pub matches: Option<ETagCondition>,
     /// `If-None-Match`
     pub differs: Option<ETagCondition>,
-    /// `If-Modified-Since`
     pub modified_since: Option<Timestamp>,
-    /// `If-Unmodified-Since`
     pub unmodified_since: Option<Timestamp>,
 }
 
@@ -86,7 +83,6 @@ impl ReadConditions {
 
 /// What has to be so for an object to be written.
 pub struct WriteConditions {
-    /// `If-Match`
     pub matches: Option<ETagCondition>,
     /// `If-None-Match`
     pub differs: Option<ETagCondition>,
@@ -143,7 +139,6 @@ impl WriteConditions {
 /// What has to be so for an object to be deleted.
 #[derive(Default, PartialEq)]
 pub struct DeleteConditions {
-    /// `If-Match`
     pub matches: Option<ETagCondition>,
     /// `x-amz-if-match-last-modified-time`
     pub modified: Option<Timestamp>,

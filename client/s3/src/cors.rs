@@ -15,7 +15,6 @@ pub const CORS_SETTING: &str = "cors";
 const RULES_MAX: usize = 100;
 const METHODS: [&str; 5] = ["GET", "PUT", "POST", "DELETE", "HEAD"];
 
-/// One rule, as it is stored.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct CorsRule {
     id: Option<String>,
@@ -30,13 +29,11 @@ pub struct CorsRule {
 pub struct CrossOrigin<'a> {
     /// Where the page is from.
     pub origin: &'a str,
-    /// The method of its request.
     pub method: &'a str,
     /// The headers that a preflight request asks for, separated by commas.
     pub headers: &'a str,
 }
 
-/// Checks the rules of a request.
 pub fn checked_rules(rules: Vec<CORSRule>) -> S3Result<Vec<CorsRule>> {
     if !(1..=RULES_MAX).contains(&rules.len()) {
         return Err(answer!(MalformedXML, "a bucket has 1 to 100 CORS rules"));

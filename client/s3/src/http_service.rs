@@ -42,7 +42,6 @@ const SIGNATURE: [&str; 8] = [
 /// Answers the requests of a connection.
 #[derive(Clone)]
 pub struct HttpService {
-    /// The protocol.
     pub s3: S3Service,
     /// The buckets, for their CORS rules.
     pub objects: ObjectService,

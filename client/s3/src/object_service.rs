@@ -79,7 +79,6 @@ impl S3Call {
         }
     }
 
-    /// A bucket of the caller.
     pub async fn open_bucket(&self, name: &str) -> S3Result<ObjectTree> {
         self.service.open_bucket(self.key_id.as_deref(), name).await
     }
@@ -118,7 +117,6 @@ impl S3Call {
     }
 }
 
-/// The key of an object.
 pub fn object_key(text: &str) -> S3Result<ObjectKey> {
     ObjectKey::new(text).map_err(s3_error)
 }

@@ -116,7 +116,6 @@ fn is_listed(list: &str, name: &str) -> bool {
     all.any(|known| name == known || known.ends_with('-') && name.starts_with(known))
 }
 
-/// The parameters of a query, decoded.
 pub fn query_parameters(query: Option<&str>) -> form_urlencoded::Parse<'_> {
     form_urlencoded::parse(query.unwrap_or_default().as_bytes())
 }

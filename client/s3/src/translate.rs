@@ -21,20 +21,13 @@ const KEPT: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'~')
     .remove(b'/');
 
-/// The headers of an object that are kept.
 #[derive(Default)]
 pub struct ObjectHeaders {
-    /// `Cache-Control`
     pub cache_control: Option<String>,
-    /// `Content-Disposition`
     pub content_disposition: Option<String>,
-    /// `Content-Encoding`
     pub content_encoding: Option<String>,
-    /// `Content-Language`
     pub content_language: Option<String>,
-    /// `Content-Type`
     pub content_type: Option<String>,
-    /// `Expires`
     pub expires: Option<Timestamp>,
     /// `x-amz-meta-*`
     pub metadata: Option<Metadata>,
@@ -149,7 +142,6 @@ pub fn last_modified(object: &FoundObject) -> Timestamp {
     })
 }
 
-/// A time as a header has it.
 pub fn http_date(time: &Timestamp) -> String {
     let mut text = Vec::new();
     let written = time.format(TimestampFormat::HttpDate, &mut text);
@@ -170,9 +162,7 @@ pub fn to_size(bytes: u64) -> i64 {
 /// How an answer writes keys and prefixes, which XML cannot hold in every case.
 #[derive(Clone, Copy)]
 pub enum KeyEncoding {
-    /// As they are.
     Plain,
-    /// With percent signs.
     Url,
 }
 
@@ -186,7 +176,6 @@ impl KeyEncoding {
         }
     }
 
-    /// Encodes a text.
     pub fn encode(self, text: String) -> String {
         match self {
             Self::Plain => text,
@@ -194,7 +183,6 @@ impl KeyEncoding {
         }
     }
 
-    /// Encodes a text, if there is one.
     pub fn encode_optional(self, text: Option<String>) -> Option<String> {
         text.map(|text| self.encode(text))
     }

@@ -15,15 +15,12 @@ pub enum SyncSide {
     Target,
 }
 
-/// A failure at one path.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("cannot {} {}: {cause}", side.verb(), path.display())]
 pub struct SyncError {
     /// The tree that has failed.
     pub side: SyncSide,
-    /// The path in that tree.
     pub path: PathBuf,
-    /// The failure.
     pub cause: SyncCause,
 }
 
@@ -48,7 +45,6 @@ pub enum SyncCause {
     /// The copy exists, but lacks something.
     #[error("the copy lacks {0}")]
     NotKept(String),
-    /// One tree contains the other.
     #[error("the source and the target contain each other; choose a target outside of the source")]
     Nested,
     /// A directory is where a file belongs, or the reverse.

@@ -21,7 +21,6 @@ use crate::source::{ClusterPlace, LocalPlace};
 /// A node that listings and jobs share.
 pub type NodeRef = Rc<TreeNode>;
 
-/// The entries of a directory.
 pub type DirectoryListing = BTreeMap<Name, NodeRef>;
 
 /// The attributes that a copy keeps. Buckets store them, so the fields are part of their format.
@@ -31,7 +30,6 @@ pub struct NodeFacts {
     pub mode: u32,
     pub uid: u32,
     pub gid: u32,
-    /// The modification time.
     pub mtime: FileTime,
     /// Bytes of a regular file. Zero for all other types.
     pub size: u64,
@@ -86,15 +84,12 @@ pub struct FileLinks {
 
 /// A file or directory, as it was when its directory was listed.
 pub struct TreeNode {
-    /// Its attributes.
     pub facts: NodeFacts,
-    /// Its digest, if it is in a snapshot that has one.
     pub digest: Option<MerkleDigest>,
     /// What was computed with the digest.
     pub detail: DigestDetail,
     /// `None` for a directory, and for a file with one name.
     pub links: Option<FileLinks>,
-    /// Where its content is.
     pub place: NodePlace,
 }
 
@@ -104,7 +99,6 @@ pub enum NodePlace {
     Local(LocalPlace),
     /// In a cluster, live or frozen.
     Cluster(ClusterPlace),
-    /// In a bucket.
     Stored(Rc<dyn StoredContent>),
     /// The listing has only its name. Each use fails with this cause.
     Unreadable(SyncCause),
@@ -112,7 +106,6 @@ pub enum NodePlace {
 
 /// The content of a node in a bucket.
 pub trait StoredContent: Any {
-    /// Lists a directory.
     fn list_entries(&self) -> LocalBoxFuture<'_, Result<DirectoryListing, SyncCause>>;
 
     /// The first run of stored bytes that ends after `offset`.
@@ -123,7 +116,6 @@ pub trait StoredContent: Any {
 }
 
 impl TreeNode {
-    /// Returns true for a directory.
     pub fn is_directory(&self) -> bool {
         self.facts.kind() == InodeKind::Directory
     }
@@ -143,7 +135,6 @@ impl TreeNode {
         Some(place)
     }
 
-    /// Its inode, if it is in a cluster.
     pub fn inode(&self) -> Option<InodeId> {
         self.in_cluster().map(|it| it.attributes.inode)
     }
@@ -202,7 +193,6 @@ impl TreeNode {
     }
 }
 
-/// The path of an entry of a directory.
 pub fn join_name(dir: &Path, name: &Name) -> PathBuf {
     dir.join(OsStr::from_bytes(name.as_bytes()))
 }

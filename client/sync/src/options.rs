@@ -18,7 +18,6 @@ pub const PART_BYTES: u64 = 1000 << 20;
 /// It holds the listings of the directories in work in memory, and all names of hard links.
 #[derive(Clone, Copy)]
 pub struct Synchronizer<'a> {
-    /// Whether to change anything.
     pub mode: RunMode,
     /// What happens to entries that only the target has.
     pub extra: ExtraEntries,
@@ -38,7 +37,6 @@ pub struct Synchronizer<'a> {
     pub part_bytes: u64,
     /// Limits the transferred bytes.
     pub throttle: Option<&'a TokenBucket>,
-    /// Receives the progress.
     pub on_event: &'a dyn Fn(SyncEvent<'_>),
     /// Receives the failure of each entry, and returns it to end the copy. An outage always ends
     /// it.
@@ -77,7 +75,6 @@ pub struct BaseTree {
 /// What happens to entries that only the target has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExtraEntries {
-    /// They stay.
     Keep,
     /// They are removed, so that the copy is exact.
     Remove,
@@ -95,7 +92,6 @@ pub enum ContentCheck {
 /// Which extents a copy shares with a source that the same client reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ContentReuse {
-    /// None.
     Never,
     /// Large ones on the same shard that follow the policies of the target.
     Conforming,
@@ -108,7 +104,6 @@ pub enum ContentReuse {
 pub enum OwnerRule {
     /// Those that this process could give to a local file.
     OfProcess,
-    /// Any.
     Any,
 }
 
@@ -117,7 +112,6 @@ pub enum OwnerRule {
 pub enum EntryAction {
     /// The entry is equal to its source.
     Keep,
-    /// The entry was missing.
     Create,
     /// The entry gets other content or attributes. The time of a directory does not count.
     Change,
@@ -153,7 +147,6 @@ pub struct SyncCounts {
     pub unchanged: u64,
     /// Created or changed entries that are no directories.
     pub files: u64,
-    /// Created directories.
     pub directories: u64,
     /// Directories that only got another modification time.
     pub retimed: u64,

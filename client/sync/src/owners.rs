@@ -19,7 +19,6 @@ pub(crate) struct OwnerRights {
     gids: Vec<u32>,
 }
 
-/// What a copy is to have.
 #[derive(Clone)]
 pub(crate) struct WantedFacts {
     pub(crate) facts: NodeFacts,

@@ -27,7 +27,6 @@ const FILE_TRANSIT_MIB: u64 = 12;
 
 /// The top directory of a copy.
 pub enum SyncTarget {
-    /// It exists.
     Existing(NodeRef),
     /// The copy makes it, in this directory and with this name.
     New(NodeRef, Name),

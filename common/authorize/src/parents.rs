@@ -7,7 +7,6 @@ use std::time::Duration;
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{InodeId, Ownership, Refusal};
 
-/// Most remembered directories.
 const REMEMBERED_MAX: usize = 65_536;
 
 /// A value and the time at which it was true, from any fixed moment.

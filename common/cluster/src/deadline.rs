@@ -15,7 +15,6 @@ impl Deadline {
         Self(Instant::now() + timeout)
     }
 
-    /// Returns this time.
     pub fn at(time: std::time::Instant) -> Self {
         Self(time.into())
     }

@@ -13,18 +13,10 @@ pub enum GroupError {
     Forbidden,
     /// No replica that could answer was reachable before the deadline.
     #[error("{what} cannot be reached: {cause}")]
-    Unreachable {
-        /// The group or process.
-        what: String,
-        /// The last failure.
-        cause: String,
-    },
+    Unreachable { what: String, cause: String },
     /// A replica was reachable but did not answer before the deadline. A change may still happen.
     #[error("no answer from {what} in time")]
-    Deadline {
-        /// The group or process.
-        what: String,
-    },
+    Deadline { what: String },
     /// The cluster does not accept the credential of this process.
     #[error("access denied: {cause}")]
     Unauthorized {
@@ -33,8 +25,5 @@ pub enum GroupError {
     },
     /// The reply does not match the request. This is a bug or an incompatible version.
     #[error("{what} sent an unexpected reply")]
-    Protocol {
-        /// The group or process.
-        what: String,
-    },
+    Protocol { what: String },
 }

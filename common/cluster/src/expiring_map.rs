@@ -7,7 +7,6 @@ use parking_lot::Mutex;
 use quick_cache::unsync::Cache;
 use tokio::time::Instant;
 
-/// Maximum number of entries.
 const REMEMBERED_MAX: usize = 4096;
 
 type ExpiringEntries<K, V> = Cache<K, (Instant, V)>;

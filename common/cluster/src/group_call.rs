@@ -23,15 +23,11 @@ use crate::{Backoff, ClusterClient, Deadline, GroupError};
 /// A request to a Raft group.
 pub struct GroupCall {
     pub group: GroupId,
-    /// The kind of the message.
     pub kind: MessageKind,
     /// Names the request in traces.
     pub name: &'static str,
-    /// The encoded message.
     pub body: Bytes,
-    /// Time-out of one attempt.
     pub attempt: Duration,
-    /// Which replica may answer.
     pub replica: ReplicaChoice,
 }
 
@@ -63,7 +59,6 @@ impl GroupCall {
         }
     }
 
-    /// A request to the leader of the CDC.
     pub fn to_cdc(request: &CdcRequest, attempt: Duration) -> Self {
         let name = request.kind();
         Self::to_leader(GroupId::CDC, MessageKind::Cdc, name, request, attempt)

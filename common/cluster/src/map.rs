@@ -113,7 +113,6 @@ impl MapCache {
         due && !self.fetching.swap(true, Ordering::AcqRel)
     }
 
-    /// Ends a refresh.
     fn end_refresh(&self) {
         self.attempted.store(self.now_ms(), Ordering::Relaxed);
         self.fetching.store(false, Ordering::Release);

@@ -10,18 +10,13 @@ use eggs_proto::{GroupId, NodeId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Move {
     pub group: GroupId,
-    /// The process that has it.
     pub from: NodeId,
-    /// The process that gets it.
     pub to: NodeId,
 }
 
-/// The next step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// The move is complete.
     Done,
-    /// Ask the leader for this step.
     Ask(MemberStep),
     /// The group has no replica to move.
     Nothing,

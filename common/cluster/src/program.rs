@@ -12,7 +12,6 @@ pub const SUPPORTED_LEVELS: LevelRange = LevelRange {
     ..LevelRange::SUPPORTED
 };
 
-/// The version of this program.
 pub fn program_version() -> ProgramVersion {
     let later = if cfg!(feature = "next-level") {
         "+next"

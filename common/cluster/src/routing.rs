@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use eggs_proto::{CallError, ClusterMap, GroupId, NodeId, ProcessRole, Refusal};
 use eggs_rpc::{HostAddress, RpcError};
 
-/// A replica and its address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplicaAddress {
     /// `None` for a registry address that the cluster map does not have.
@@ -30,7 +29,6 @@ pub(crate) fn targets(
     nodes.iter().filter_map(|node| target(map, *node)).collect()
 }
 
-/// Returns the address of a process, if the map has it.
 pub(crate) fn target(map: &ClusterMap, node: NodeId) -> Option<ReplicaAddress> {
     let address = map.node(node)?.address.parse().ok()?;
     Some(ReplicaAddress {
@@ -56,7 +54,6 @@ fn registry_targets(map: &ClusterMap, seeds: &[HostAddress]) -> Vec<ReplicaAddre
 
 /// A replica that can be asked.
 pub trait Replica: Copy {
-    /// The process, if known.
     fn node(&self) -> Option<NodeId>;
 }
 
@@ -187,7 +184,6 @@ impl<R: Replica> ReplicaOrder<R> {
 /// Whether to pause before the next attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RetryPause {
-    /// The caller waits.
     Yes,
     /// The caller asks again at once.
     No,

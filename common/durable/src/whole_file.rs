@@ -13,16 +13,13 @@ use crate::sync_directory;
 /// write it has the new content, even after a power cut.
 #[derive(Clone, Copy, Debug)]
 pub struct WholeFile<'a> {
-    /// The name of the file.
     pub path: &'a Path,
     /// Temporary name on the same file system. An existing file of this name is removed.
     pub unfinished: &'a Path,
-    /// Permissions of the file.
     pub mode: u32,
 }
 
 impl WholeFile<'_> {
-    /// Replaces the file.
     pub fn write(&self, bytes: &[u8]) -> io::Result<()> {
         ignore_missing(fs::remove_file(self.unfinished))?;
         // A new file has exactly these permissions, and no other process has it open.

@@ -21,7 +21,6 @@ pub enum HostError {
     Replicas {
         node: NodeId,
         dir: PathBuf,
-        /// The cause.
         source: StartError,
     },
     /// Another data directory has acted under this name, or the name was retired.
@@ -35,11 +34,7 @@ pub enum HostError {
         "the replicas of {node} are lost, and it cannot start again under a new name: {why}. To replace it by hand, {}",
         replace_remedy(*.node)
     )]
-    NotNamed {
-        node: NodeId,
-        /// What it waited for.
-        why: String,
-    },
+    NotNamed { node: NodeId, why: String },
     /// The label names a store that is missing.
     #[error(
         "the store of {node} is missing in {}, and its votes with it. If its disk is not mounted, mount it and start this \

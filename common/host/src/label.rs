@@ -40,7 +40,6 @@ pub enum NameBinding {
 }
 
 impl NameBinding {
-    /// The registry has bound the name.
     pub const BOUND: Self = Self::Settled {
         founders: Vec::new(),
     };
@@ -90,11 +89,9 @@ pub enum LabelError {
     /// An operation of the file system failed.
     #[error("cannot {action} {path} (--dir): {source}")]
     Io {
-        /// The operation.
         action: &'static str,
         /// Its file or directory.
         path: PathBuf,
-        /// The error of the system.
         source: io::Error,
     },
     /// The cluster of the directory has a level that this program does not support.
@@ -102,24 +99,16 @@ pub enum LabelError {
         "{path} (--dir) belongs to a cluster with feature level {found}, and this program (version {}) supports \
          {SUPPORTED_LEVELS}: install the version that the other processes have", env!("CARGO_PKG_VERSION")
     )]
-    Format {
-        /// The directory.
-        path: PathBuf,
-        found: FeatureLevel,
-    },
-    /// The directory belongs to another process.
+    Format { path: PathBuf, found: FeatureLevel },
     #[error(
         "{path} (--dir) belongs to {found}, not to {wanted}; give each process its own directory"
     )]
     Owner {
-        /// The directory.
         path: PathBuf,
         /// The process that it belongs to.
         found: String,
-        /// This process.
         wanted: String,
     },
-    /// The directory has files but no label.
     #[error("{0} (--dir) is not empty and has no file {LABEL_FILE}; use an empty directory")]
     NotEmpty(PathBuf),
     /// The directory has values that this program cannot read.
@@ -127,29 +116,18 @@ pub enum LabelError {
         "{path} (--dir) has data of layout {found}, and this program reads only layout {LAYOUT}; \
          copy the files to a new cluster"
     )]
-    Layout {
-        /// The directory.
-        path: PathBuf,
-        /// Its layout.
-        found: u32,
-    },
-    /// The system gives no random numbers.
+    Layout { path: PathBuf, found: u32 },
     #[error("cannot get random numbers from the kernel")]
     NoEntropy,
     /// The label cannot be read.
     #[error(
         "{path} is not a label of EggsFS; --dir has to be a directory of this process or an empty one"
     )]
-    Malformed {
-        /// The file.
-        path: PathBuf,
-    },
+    Malformed { path: PathBuf },
 }
 
-/// The data directory of a process.
 #[derive(Clone, Debug)]
 pub struct DataDirectory {
-    /// The directory.
     pub path: PathBuf,
     /// The original name of the process. After the loss of its store, it acts under a later one.
     pub process: NodeId,
@@ -284,7 +262,6 @@ impl DataDirectory {
         })
     }
 
-    /// Checks that the directory belongs to this process.
     fn check_label(&self, path: &Path, text: &[u8]) -> Result<ProcessIncarnation, LabelError> {
         let malformed = || LabelError::Malformed {
             path: path.to_owned(),

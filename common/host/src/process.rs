@@ -27,7 +27,6 @@ use crate::{DataDirectory, HostError, ProcessIncarnation};
 /// A process with Raft replicas.
 #[derive(Clone)]
 pub struct ReplicaHost {
-    /// Its data directory.
     pub directory: DataDirectory,
     /// Its present incarnation, which the label of the directory contains.
     pub incarnation: ProcessIncarnation,

@@ -84,7 +84,6 @@ impl RecoveryAgent {
         self.gate.set_rule(GenerationRule::Bound { invited });
     }
 
-    /// Fails if the process is superseded.
     fn check_superseded(&self, node: NodeId) -> Result<(), HostError> {
         match self.gate.record().part {
             GenerationPart::Member => Ok(()),

@@ -11,14 +11,12 @@ pub const COMPILED_IN: bool = cfg!(feature = "bugs");
 
 macro_rules! declare_bugs {
     ($($(#[$doc:meta])* $bug:ident,)*) => {
-        /// A deliberate bug.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Bug {
             $($(#[$doc])* $bug,)*
         }
 
         impl Bug {
-            /// All bugs.
             pub const ALL: &[Self] = &[$(Self::$bug),*];
         }
     };
@@ -71,7 +69,6 @@ declare_bugs! {
     PendingBlocksForgotten,
     /// Destroying a transient file skips the check of its deadline.
     DestroyWithoutDeadline,
-    /// Unlinking ignores locks.
     UnlinkIgnoresLock,
     /// Lookups ignore locks.
     ReaderIgnoresLock,
@@ -164,7 +161,6 @@ AncestorsNotTraced,
     ExtendRewritesHeld,
 }
 
-/// Returns true if the bug is planted in this thread.
 #[cfg(not(feature = "bugs"))]
 #[inline(always)]
 pub const fn planted(_: Bug) -> bool {
@@ -208,7 +204,6 @@ mod switch {
         IMPURITY.set(source);
     }
 
-    /// Returns true if the bug is planted in this thread.
     pub fn planted(bug: Bug) -> bool {
         PLANTED.get() == Some(bug) || EVERYWHERE.get() == Some(&bug)
     }

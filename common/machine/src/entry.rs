@@ -27,7 +27,6 @@ impl CommandHeader {
     }
 }
 
-/// One command of a machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command {
     /// Added by the leader.
@@ -119,7 +118,6 @@ impl EntryInProgress<'_> {
         Ok(reply)
     }
 
-    /// The changes of all commands.
     fn finish(mut self) -> Changes {
         if self.clock != self.stored_clock {
             self.clock.write(&mut self.view);

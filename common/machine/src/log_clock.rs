@@ -18,7 +18,6 @@ const STEP_BACK_MS_MIN: u64 = 2 * CLOCK_TOLERANCE_MS;
 /// The clocks of a leader when it proposes a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReading {
-    /// The date of the cluster.
     pub date: Time,
     /// The steady time of the group.
     pub steady: Time,

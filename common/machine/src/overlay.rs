@@ -12,7 +12,6 @@ pub struct Over<'a> {
 }
 
 impl<'a> Over<'a> {
-    /// Creates a view with these changes.
     pub const fn new(base: &'a dyn StoreRead, changes: &'a Changes) -> Self {
         Self { base, changes }
     }
@@ -96,7 +95,6 @@ type EarlierChange = Option<Option<Vec<u8>>>;
 pub struct Overlay<'a> {
     base: &'a dyn StoreRead,
     changes: Changes,
-    /// Whether a savepoint exists.
     saved: bool,
     /// The earlier change of each row that changed after the savepoint, in order.
     undo: Vec<(Row, EarlierChange)>,

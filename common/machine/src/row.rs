@@ -13,7 +13,6 @@ const INLINE: usize = 40;
 pub struct Row(SmallVec<[u8; INLINE]>);
 
 impl Row {
-    /// The row under a key.
     pub fn new(table: Table, key: &[u8]) -> Self {
         let mut bytes = SmallVec::with_capacity(1 + key.len());
         bytes.push(table.0);
@@ -21,12 +20,10 @@ impl Row {
         Self(bytes)
     }
 
-    /// Its table.
     pub fn table(&self) -> Table {
         Table(self.0[0])
     }
 
-    /// Its key.
     pub fn key(&self) -> &[u8] {
         &self.0[1..]
     }

@@ -11,13 +11,11 @@ pub struct Table(pub u8);
 /// A table with its name in the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TableSpec {
-    /// Its number.
     pub table: Table,
     /// The name of its column family, also used in reports.
     pub name: &'static str,
 }
 
-/// The direction of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScanDirection {
     /// From the smallest key up.
@@ -34,7 +32,6 @@ pub struct Scan<'a> {
     pub from: &'a [u8],
     /// End of the range, excluded; `None` for the end of the table.
     pub until: Option<&'a [u8]>,
-    /// Order of the visit.
     pub direction: ScanDirection,
 }
 

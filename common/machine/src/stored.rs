@@ -32,7 +32,6 @@ pub trait Stored: Serialize + DeserializeOwned {
     }
 }
 
-/// Encodes a value.
 pub fn to_bytes<T: Stored>(value: &T) -> Vec<u8> {
     encode_after(vec![T::VERSION], value)
 }

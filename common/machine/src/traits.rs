@@ -8,7 +8,6 @@ use crate::{Store, StoreRead, Table};
 /// never sent to a client as a decision.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
-    /// The store failed.
     #[error("the store failed: {0}")]
     Store(String),
     /// The store has found a wrong checksum in its files.
@@ -106,7 +105,6 @@ pub trait StateMachine: Send + Sync + 'static {
 /// Receives the rows that a restore creates.
 pub type PutRow<'a> = dyn FnMut(Table, &[u8], &[u8]) + 'a;
 
-/// A row of a backup.
 #[derive(Clone, Copy, Debug)]
 pub struct RestoredRow<'a> {
     pub table: Table,

@@ -48,7 +48,6 @@ pub type GaugeBy = Family<SingleLabel, Gauge>;
 /// A histogram per value of a label.
 pub type HistogramBy = Family<SingleLabel, Histogram, fn() -> Histogram>;
 
-/// The naming rule of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NamingRule {
     /// A counter: its name ends with `_total`.
@@ -57,9 +56,7 @@ pub enum NamingRule {
     Unit,
 }
 
-/// A metric type for tables.
 pub trait Measure: Metric + Clone {
-    /// The naming rule of this type.
     const NAMING: NamingRule;
     /// Creates a metric at zero. Histograms are of seconds, with buckets from 50 µs to about 100 s.
     fn create() -> Self;
@@ -198,7 +195,6 @@ mod tests {
     use super::*;
 
     crate::metric_table! {
-        /// One of each kind.
         struct Table {
             counter: Counter = "eggs_test_things_total", "Things";
             gauge: Gauge = "eggs_test_now_bytes", "Now";

@@ -46,7 +46,6 @@ impl AclKind {
             .find(|it| it.text() == name)
     }
 
-    /// The name of its extended attribute.
     pub fn to_name(self) -> XattrName {
         XattrName::new(self.text()).expect("both names are valid")
     }
@@ -65,7 +64,6 @@ impl AclKind {
     }
 }
 
-/// A valid ACL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PosixAcl(Vec<AclEntry>);
 

@@ -20,22 +20,18 @@ pub const LATENCY_BUCKETS: usize = 4 * 25;
 /// Where a process runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessDescription {
-    /// The name of its host.
     pub host: String,
     /// A random number that the process draws when it starts.
     pub run: u64,
-    /// The hardware of its disks.
     pub disks: Vec<(DiskId, DiskDevice)>,
 }
 
 /// The hardware of a disk. A text is empty if the host does not know it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskDevice {
-    /// The directory with the blocks.
     pub directory: String,
     /// The block device under the directory, as in `/dev/sdc1`.
     pub device: String,
-    /// The model of the drive.
     pub model: String,
     /// The serial number of the drive. A volume over several drives lists them with commas.
     pub serial: String,
@@ -59,16 +55,13 @@ pub struct Traffic {
     pub read_bytes: u64,
     /// Bytes of blocks that were written, parity included.
     pub written_bytes: u64,
-    /// Reads of blocks.
     pub reads: u64,
-    /// Writes of blocks.
     pub writes: u64,
     /// Requests that are neither.
     pub others: u64,
 }
 
 impl Traffic {
-    /// Adds other traffic.
     pub const fn add(&mut self, other: Self) {
         self.read_bytes = self.read_bytes.saturating_add(other.read_bytes);
         self.written_bytes = self.written_bytes.saturating_add(other.written_bytes);
@@ -89,7 +82,6 @@ impl Traffic {
         }
     }
 
-    /// All requests.
     pub const fn requests(self) -> u64 {
         let blocks = self.reads.saturating_add(self.writes);
         blocks.saturating_add(self.others)
@@ -134,11 +126,9 @@ pub fn per_minute(count: u64, elapsed_ms: u64) -> u64 {
 /// A client as a server sees it. All processes of one user and program on one host count as one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ClientName {
-    /// Its IP address.
     pub address: String,
     /// The name that its program claims. A mount names the program that it works for.
     pub program: String,
-    /// Its identity, if it is a restricted client.
     pub identity: Option<String>,
     /// The user that it claims to work for. `None` if it is idle, and for the sum of minor users.
     pub uid: Option<u32>,
@@ -157,7 +147,6 @@ pub struct ActivityReport {
     pub changes: Vec<u64>,
     /// The busiest clients, at most [`REPORTED_CLIENTS_MAX`].
     pub clients: Vec<(ClientName, Traffic)>,
-    /// The number of all clients.
     pub clients_total: u64,
     /// The busiest directories, at most [`REPORTED_DIRECTORIES_MAX`].
     pub directories: Vec<(crate::InodeId, Traffic)>,

@@ -14,13 +14,10 @@ pub const SPECIAL_MASK: u32 = 0o170_000;
 /// decimal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SpecialKind {
-    /// A named pipe.
     Fifo,
-    /// A socket.
     Socket,
     /// A device that is read and written byte by byte.
     CharacterDevice,
-    /// A block device.
     BlockDevice,
 }
 
@@ -37,7 +34,6 @@ impl SpecialKind {
     }
 }
 
-/// All attributes of an inode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attributes {
     pub inode: InodeId,
@@ -113,10 +109,8 @@ impl From<InodeId> for ExpectedFile {
     }
 }
 
-/// Attributes for a new inode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewAttributes {
-    /// Permission bits.
     pub mode: u32,
     pub uid: u32,
     pub gid: u32,
@@ -132,13 +126,10 @@ pub struct NewAttributes {
 /// Attributes to change. `None` keeps the old value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttributeChange {
-    /// Permission bits.
     pub mode: Option<u32>,
     pub uid: Option<u32>,
     pub gid: Option<u32>,
-    /// Content time.
     pub mtime: Option<NewTime>,
-    /// Access time.
     pub atime: Option<NewTime>,
 }
 
@@ -147,7 +138,6 @@ pub struct AttributeChange {
 pub enum NewTime {
     /// The time of the change.
     Now,
-    /// This time.
     At(FileTime),
 }
 

@@ -23,7 +23,6 @@ impl DiskKey {
         Self(bytes)
     }
 
-    /// The bytes, for the key file.
     pub const fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
@@ -42,7 +41,6 @@ pub struct MacTag(pub [u8; 16]);
 /// The facts that a tag covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockFacts {
-    /// The disk that stores the block.
     pub disk_id: DiskId,
     pub block: BlockId,
     /// Its size in bytes.
@@ -59,7 +57,6 @@ impl Checksum {
 /// What a capability permits its holder to write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WritePermission {
-    /// Exactly this content.
     Exact,
     /// Any content (ADR 86). So the disk must keep the first content that it has proved.
     Preallocated,

@@ -18,7 +18,6 @@ use crate::{BlockId, PAGE_BYTES};
 pub struct Checksum(pub u64);
 
 impl Checksum {
-    /// Checksum of a whole block.
     pub fn of_block(bytes: &[u8]) -> Self {
         Self(xxh64(bytes, 0))
     }
@@ -52,7 +51,6 @@ fn page_seed(block: BlockId, page: u32) -> u64 {
 pub struct BlockSum(Xxh64);
 
 impl BlockSum {
-    /// Adds the next part.
     pub fn update(&mut self, part: &[u8]) {
         self.0.update(part);
     }

@@ -16,7 +16,6 @@ const EARLIER_DATES_MAX: usize = 8;
 
 const _: () = assert!(4 * CLOCK_TOLERANCE_MS < CLOCK_SKEW_MS_MAX);
 
-/// Returns true if two clocks agree.
 pub const fn clocks_agree(a: Time, b: Time) -> bool {
     a.0.abs_diff(b.0) <= CLOCK_TOLERANCE_MS
 }
@@ -55,13 +54,10 @@ impl std::fmt::Display for ClockSkew {
 /// What one replica of the registry knows about the date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockSample {
-    /// The replica.
     pub node: NodeId,
-    /// Its wall clock.
     pub wall: Time,
     /// The date of the last command that it has applied.
     pub recorded: Time,
-    /// The number of the registry's voters.
     pub voters: u32,
 }
 
@@ -171,9 +167,7 @@ fn is_recent(step: RunningClock, monotonic: Duration) -> bool {
 /// error of a clock: a user has chosen it.
 #[derive(Clone, Copy, Debug)]
 pub struct FutureDates {
-    /// The present date.
     pub now: Time,
-    /// The log time of the shard.
     pub log_time: Time,
 }
 

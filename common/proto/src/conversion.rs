@@ -25,13 +25,11 @@ impl ConversionPart {
         )
     }
 
-    /// All parts.
     pub fn all() -> BTreeSet<Self> {
         (0..=u8::MAX).map(Self).collect()
     }
 }
 
-/// What to convert.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ConversionScope {
     /// The top of a tree, or the directory of a single file.

@@ -31,13 +31,11 @@ pub enum CertificateSubject {
     Process(NodeId),
     /// The holder of a client secret, which opens all files. Its name is `client` or `client-…`.
     Client(String),
-    /// A restricted client.
     Identity(IdentityClaims),
     /// A new host that may fetch some credentials once.
     Token(JoinToken),
 }
 
-/// An identity in its certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdentityClaims {
     pub identity: ClientIdentity,
@@ -129,7 +127,6 @@ impl CertificateSubject {
         })
     }
 
-    /// The role, for people.
     pub fn role_name(&self) -> &'static str {
         match self {
             Self::Operator => "cluster secret",
@@ -201,7 +198,6 @@ pub struct CertificateSerial {
 /// What the authority has signed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateClaims {
-    /// Name and role.
     pub subject: CertificateSubject,
     /// Its place among the certificates of this name.
     pub serial: CertificateSerial,
@@ -212,7 +208,6 @@ pub struct CertificateClaims {
 }
 
 impl CertificateClaims {
-    /// The claims of a new credential.
     pub fn new(subject: CertificateSubject, trust: &TrustBundle, now: Time) -> Self {
         let expires = match &subject {
             // It could sign itself another certificate.
@@ -309,7 +304,6 @@ impl TrustBundle {
         }
     }
 
-    /// Returns true if the certificate of this name is revoked.
     pub fn has_revoked(&self, name: &str, serial: CertificateSerial) -> bool {
         self.revoked
             .get(name)

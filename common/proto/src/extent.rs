@@ -21,7 +21,6 @@ use crate::{
 /// Classes of disks. A policy chooses one by size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum StorageClass {
-    /// Rotating disks.
     Hdd,
     /// Solid-state disks.
     Flash,
@@ -36,10 +35,8 @@ impl std::fmt::Display for StorageClass {
     }
 }
 
-/// The layout of an extent in blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ExtentLayout {
-    /// The erasure scheme.
     pub scheme: Scheme,
     /// Number of stripes, at least 1.
     pub stripes: u32,
@@ -53,7 +50,6 @@ pub struct CellPosition {
     pub stripe: u32,
     /// The data block, `0..D`.
     pub block: u8,
-    /// Offset in the block.
     pub block_offset: u64,
     /// Bytes from here to the end of the cell.
     pub cell_remaining: u32,
@@ -125,7 +121,6 @@ impl ExtentLayout {
     }
 }
 
-/// State of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum BlockState {
     /// Permitted to be written, without a proof yet.
@@ -169,14 +164,10 @@ impl ExtentBlock {
     }
 }
 
-/// One block of an extent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExtentBlock {
-    /// Its name.
     pub block: BlockId,
-    /// Where it is.
     pub disk_id: DiskId,
-    /// Checksum over all of it.
     pub checksum: Checksum,
     pub state: BlockState,
 }
@@ -190,9 +181,7 @@ pub enum ExtentBody {
     Hole,
     /// In blocks: `D` data blocks, then `P` parity blocks.
     Blocks {
-        /// Class of the disks.
         class: StorageClass,
-        /// Shape.
         layout: ExtentLayout,
         /// The blocks in order.
         blocks: Vec<ExtentBlock>,
@@ -206,7 +195,6 @@ pub struct Extent {
     pub offset: u64,
     /// Bytes of the file.
     pub size: u64,
-    /// How they are kept.
     pub body: ExtentBody,
     /// Set if the extent is a slice of what its blocks store.
     pub slice: Option<ExtentSlice>,

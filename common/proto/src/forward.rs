@@ -16,14 +16,12 @@ use crate::{
 /// Identifies the bytes of an extent's blocks. It stays the same when blocks move.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ExtentFingerprint {
-    /// The layout of the extent.
     pub layout: ExtentLayout,
     /// The checksum of each block.
     pub checksums: Vec<Checksum>,
 }
 
 impl ExtentFingerprint {
-    /// The fingerprint of an extent with these blocks.
     pub fn of_blocks(layout: ExtentLayout, blocks: &[ExtentBlock]) -> Self {
         let checksums = blocks.iter().map(|block| block.checksum).collect();
         Self { layout, checksums }
@@ -38,7 +36,6 @@ pub struct ExtentForward {
     pub files: Vec<InodeId>,
     /// Why the bytes were encoded anew.
     pub cause: ForwardCause,
-    /// The old extent.
     pub from: ExtentFingerprint,
     /// The first byte of the range, counted from the start of the old extent.
     pub start: u64,
@@ -62,13 +59,10 @@ pub enum ForwardCause {
 pub enum ForwardTarget {
     /// In the metadata. These are the bytes.
     Inline(#[serde(with = "serde_bytes")] Vec<u8>),
-    /// In a hole.
     Hole,
-    /// In blocks.
     Blocks {
         /// The class of the new extent.
         class: StorageClass,
-        /// The new extent.
         extent: ExtentFingerprint,
         /// The first byte of the range, counted from the start of the new extent.
         start: u64,

@@ -54,7 +54,6 @@ pub enum MessageKind {
 }
 
 impl MessageKind {
-    /// Reads a message number.
     pub const fn from_u16(number: u16) -> Self {
         match number {
             1 => Self::Hello,
@@ -73,7 +72,6 @@ impl MessageKind {
 /// Whether a frame is a request or an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
-    /// A request.
     Request,
     /// The answer to the request with the same id.
     Answer,
@@ -83,7 +81,6 @@ pub enum Direction {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
 pub enum TraceField {
-    /// Nothing.
     #[default]
     Absent = 0,
     /// In a request: a [`RequestOrigin`].
@@ -93,12 +90,10 @@ pub enum TraceField {
     Steps = 2,
 }
 
-/// A checked header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     /// Asks or answers.
     pub direction: Direction,
-    /// What the body is.
     pub kind: MessageKind,
     /// What the body begins with.
     pub trace: TraceField,
@@ -106,7 +101,6 @@ pub struct Header {
     pub request: u64,
     /// Timeout of the caller, in milliseconds after sending.
     pub deadline_ms: u32,
-    /// Bytes of body after the header.
     pub body_bytes: u32,
     /// Bytes of payload after the body.
     pub payload_bytes: u32,
@@ -115,16 +109,13 @@ pub struct Header {
 /// Why a header is refused. The connection is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadHeader {
-    /// Not our protocol.
     #[error("the peer does not speak the EggsFS protocol")]
     Magic,
-    /// A version outside of what this build understands.
     #[error("protocol version {0} is not understood (this build speaks {PROTOCOL_VERSION})")]
     Version(u8),
     /// The checksum over the header does not match.
     #[error("header checksum mismatch")]
     Checksum,
-    /// Unknown flags.
     #[error("unknown flags {0:#x}")]
     Flags(u8),
     /// A message that does not belong here, such as a second hello.
@@ -133,7 +124,6 @@ pub enum BadHeader {
     /// The body is too short for the id of the trace.
     #[error("the id of the trace is missing")]
     TraceId,
-    /// A length exceeds its limit.
     #[error("frame of {body} + {payload} bytes exceeds the limit")]
     Oversized {
         /// Announced body length.
@@ -144,7 +134,6 @@ pub enum BadHeader {
 }
 
 impl Header {
-    /// Writes the header.
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut out = [0u8; HEADER_BYTES];
         out[0..4].copy_from_slice(&MAGIC);

@@ -28,7 +28,6 @@ pub struct ClusterGeneration {
 }
 
 impl ClusterGeneration {
-    /// The generation of a recovery that follows this one.
     #[must_use]
     pub const fn after_recovery(self, tag: u32) -> Self {
         Self {
@@ -66,14 +65,11 @@ pub enum GenerationRule {
 pub struct GenerationRecord {
     /// The newest generation that it has heard of.
     pub newest: ClusterGeneration,
-    /// Whether it is a part of that generation.
     pub part: GenerationPart,
 }
 
-/// Whether a process is a part of a generation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GenerationPart {
-    /// It is.
     #[default]
     Member,
     /// The cluster was recovered without it.

@@ -25,9 +25,7 @@ pub enum PeerRole {
 /// First message of the connecting end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// Oldest version understood.
     pub version_min: u8,
-    /// Newest version spoken.
     pub version_max: u8,
     /// Name of the program, for the other end's log; at most 64 bytes are used.
     pub program: String,
@@ -73,7 +71,6 @@ pub struct ToldGeneration {
 pub struct GenerationSeal(pub [u8; 32]);
 
 impl GenerationSeal {
-    /// Seals a generation.
     pub fn new(authority_key: &PrivateKey, generation: ClusterGeneration) -> Self {
         let mac = Hmac::<Sha256>::new_from_slice(&authority_key.0);
         let mac = mac.expect("HMAC takes a key of any length");

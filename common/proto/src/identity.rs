@@ -13,7 +13,6 @@ use crate::{InodeId, Time};
 pub const IDENTITIES_MAX: usize = 10_000;
 /// Longest name of an identity, in bytes.
 pub const IDENTITY_NAME_BYTES_MAX: usize = 64;
-/// Most directories of an identity.
 pub const IDENTITY_ROOTS_MAX: usize = 16;
 /// Most users of an identity. With groups, users and groups together are one fewer.
 pub const IDENTITY_USERS_MAX: usize = 32;
@@ -59,7 +58,6 @@ pub struct ClientIdentity {
     pub gids: Vec<u32>,
     /// Whether the client may renew the credential.
     pub renewal: RenewalRule,
-    /// When the credential expires.
     pub expires: Time,
 }
 
@@ -78,7 +76,6 @@ pub enum BadIdentity {
 }
 
 impl ClientIdentity {
-    /// Checks all limits.
     pub fn check(&self) -> Result<(), BadIdentity> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
         let bytes = self.name.as_bytes();
@@ -122,7 +119,6 @@ impl ClientIdentity {
     }
 }
 
-/// An identity that the registry has issued.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IssuedIdentity {
     /// The newest credential.
@@ -141,19 +137,15 @@ impl IssuedIdentity {
 /// What a server decides about the certificate of a new connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum AdmissionVerdict {
-    /// The connection is open.
     #[error("accepted")]
     Accepted,
-    /// The credential has expired.
     #[error("the credential has expired")]
     Expired,
-    /// An operator has revoked the credential.
     #[error("the credential was revoked")]
     Revoked,
     /// The server does not know yet which identities are revoked, or has another generation.
     #[error("the server is not ready")]
     NotReady,
-    /// The server has no disk for this role.
     #[error("the server does not serve this role")]
     Unsupported,
 }
@@ -161,7 +153,6 @@ pub enum AdmissionVerdict {
 /// A refused request of a restricted client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessDenial {
-    /// The name of the identity.
     pub identity: String,
     pub problem: AccessProblem,
     /// The directory or file; `None` if the request names none.

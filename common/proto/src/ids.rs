@@ -34,10 +34,8 @@ pub struct GroupId(pub u16);
 impl GroupId {
     /// The cross-directory coordinator.
     pub const CDC: Self = Self(256);
-    /// The registry.
     pub const REGISTRY: Self = Self(257);
 
-    /// The group of a shard.
     pub const fn of_shard(shard: ShardId) -> Self {
         Self(shard.0 as u16)
     }
@@ -59,7 +57,6 @@ impl fmt::Display for GroupId {
     }
 }
 
-/// Role of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ProcessRole {
     /// `eggsshuckle`
@@ -213,7 +210,6 @@ impl BlockId {
         Self((counter << 8) | shard.0 as u64)
     }
 
-    /// The shard that named the block.
     pub const fn shard(self) -> ShardId {
         ShardId((self.0 & 0xff) as u8)
     }
@@ -225,7 +221,6 @@ impl fmt::Display for BlockId {
     }
 }
 
-/// A transaction of the CDC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TransactionId(pub u64);
 

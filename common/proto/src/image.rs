@@ -36,7 +36,6 @@ pub fn for_each_row(mut chunk: &[u8], mut visit: impl FnMut(u8, &[u8], &[u8])) -
 pub struct PieceId(pub [u8; 32]);
 
 impl PieceId {
-    /// The name of these bytes.
     pub fn of_bytes(bytes: &[u8]) -> Self {
         Self(Sha256::digest(bytes).into())
     }
@@ -70,11 +69,9 @@ pub struct StateKey {
     pub key: Vec<u8>,
 }
 
-/// Digest of one table of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableDigest {
     pub table: u8,
-    /// Number of rows.
     pub rows: u64,
     /// XXH64 (seed 0) over all rows in order, each as in a chunk.
     pub digest: u64,
@@ -87,7 +84,6 @@ pub struct Digester {
 }
 
 impl Digester {
-    /// Adds the next row.
     pub fn add_row(&mut self, table: u8, key: &[u8], value: &[u8]) {
         let (hash, rows) = self
             .tables

@@ -19,12 +19,9 @@ const KIND_SHIFT: u32 = 51;
 const READ_ONLY: u64 = 1 << 50;
 const COUNTER_MAX: u64 = (READ_ONLY >> 8) - 1;
 
-/// What an inode is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum InodeKind {
-    /// Holds dentries.
     Directory,
-    /// Holds extents.
     File,
     /// Holds a target path.
     Symlink,
@@ -59,7 +56,6 @@ impl InodeId {
         Self((kind.bits() << KIND_SHIFT) | ((counter & COUNTER_MAX) << 8) | shard.0 as u64)
     }
 
-    /// The kind of the inode.
     pub const fn kind(self) -> InodeKind {
         match self.0 >> KIND_SHIFT {
             0 | 1 => InodeKind::Directory,
@@ -68,7 +64,6 @@ impl InodeId {
         }
     }
 
-    /// The shard that owns the inode.
     pub const fn shard(self) -> ShardId {
         ShardId((self.0 & 0xff) as u8)
     }
@@ -78,7 +73,6 @@ impl InodeId {
         (self.0 >> 8) & COUNTER_MAX
     }
 
-    /// The number itself.
     pub const fn get(self) -> u64 {
         self.0
     }
@@ -145,7 +139,6 @@ impl InodeId {
         }
     }
 
-    /// Whether this is a directory.
     pub fn is_directory(self) -> bool {
         self.kind() == InodeKind::Directory
     }

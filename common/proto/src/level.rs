@@ -17,7 +17,6 @@ use serde::{Deserialize, Serialize};
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The level of the first version.
     pub const FIRST: Self = Self(1);
 
     /// Returns true if the processes of a cluster with this level may use the feature.
@@ -47,12 +46,10 @@ pub struct Feature {
     pub since: FeatureLevel,
 }
 
-/// What a level adds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LevelChange {
     /// The first version of EggsFS that supports the level.
     pub version: &'static str,
-    /// Its features.
     pub adds: &'static str,
 }
 
@@ -66,14 +63,11 @@ pub const LEVELS: &[LevelChange] = &[LevelChange {
 /// The levels that a program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelRange {
-    /// The oldest one.
     pub oldest: FeatureLevel,
-    /// The newest one.
     pub newest: FeatureLevel,
 }
 
 impl LevelRange {
-    /// The levels that this version supports.
     pub const SUPPORTED: Self = Self {
         oldest: FeatureLevel::FIRST,
         newest: FeatureLevel(LEVELS.len() as u32),

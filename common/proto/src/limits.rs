@@ -17,11 +17,8 @@ pub const EXTENT_BYTES_MAX: u64 = 1 << 30;
 pub const FILE_BYTES_MAX: u64 = 1 << 60;
 /// Largest inline extent that a policy may allow, in bytes.
 pub const INLINE_BYTES_MAX: usize = 16 << 10;
-/// Most data blocks of a scheme.
 pub const DATA_BLOCKS_MAX: usize = 16;
-/// Most parity blocks of a scheme.
 pub const PARITY_BLOCKS_MAX: usize = 16;
-/// Most stripes of an extent.
 pub const STRIPES_MAX: u32 = 4096;
 /// Largest message body of a frame, in bytes.
 pub const BODY_BYTES_MAX: u32 = 16 << 20;
@@ -42,17 +39,12 @@ pub const DRAFTS_MAX: usize = 65_536;
 /// How long other clients wait for the holder of a delegation after its last batch, in
 /// milliseconds.
 pub const DELEGATION_MS: u64 = 8_000;
-/// Most changes in one batch of a delegation.
 pub const DELEGATION_CHANGES_MAX: usize = 64;
-/// Most leases of one request.
 pub const LEASES_MAX: usize = 32;
-/// Most directories of one delegation.
 pub const DELEGATION_DIRECTORIES_MAX: usize = 1024;
 /// The longest wait of a deferred change for a log entry that it can share.
 pub const DEFERRAL_MS: u64 = 20;
-/// Most extents that one request preallocates.
 pub const PREALLOCATION_EXTENTS_MAX: u8 = 32;
-/// Most blocks that one request writes.
 pub const WRITE_BLOCKS_MAX: usize = 64;
 /// How long a request waits for the owner of a draft, in milliseconds.
 pub const RECALL_MS: u64 = 2_000;
@@ -89,7 +81,6 @@ pub const DESCRIBE_BLOCKS_MAX: usize = 64;
 pub const LIST_BLOCKS_MAX: u32 = 1 << 18;
 /// Most disks named in an exclusion list.
 pub const EXCLUDE_MAX: usize = 256;
-/// Most extents certified in one request.
 pub const CERTIFY_EXTENTS_MAX: usize = 16;
 /// Most names that a file may have, as in ext4.
 pub const LINKS_MAX: u32 = 65_000;
@@ -107,9 +98,7 @@ pub const OPEN_NOTICE_MS: u64 = 5_000;
 pub const SHARE_EXTENTS_MAX: usize = 256;
 /// Most extents with the same blocks, in all files. Repairing a block changes all of them at once.
 pub const SHARERS_MAX: usize = 4096;
-/// Most ranges that one edit changes.
 pub const EDIT_RANGES_MAX: usize = 4096;
-/// Most files reserved in one request.
 pub const RESERVE_FILES_MAX: u8 = 64;
 /// Most names walked in one request.
 pub const WALK_NAMES_MAX: usize = 256;
@@ -137,7 +126,6 @@ pub const FSCK_RECORDS_MAX: u32 = 1 << 16;
 pub const FSCK_CURSOR_BYTES_MAX: usize = 128 << 10;
 /// Deepest directory a loop check follows before it refuses.
 pub const DEPTH_MAX: usize = 4096;
-/// Most steps of a trace in one answer.
 pub const TRACE_STEPS_MAX: usize = 256;
 /// Longest name or failure of a step, in bytes.
 pub const TRACE_TEXT_BYTES_MAX: usize = 120;

@@ -28,7 +28,6 @@ pub struct DiskMark {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LocationClaim {
     pub node: NodeId,
-    /// Its directory.
     pub location: LocationId,
     /// Where it serves, `host:port`.
     pub address: String,
@@ -44,7 +43,6 @@ pub struct DiskClaim {
     pub disk_id: DiskId,
     /// Its key, which proves that the process has the disk.
     pub key: crate::DiskKey,
-    /// Its directory.
     pub location: LocationId,
     pub mark: DiskMark,
     /// The registry has refused the disk as a copy. The process only says that it is still there.
@@ -73,14 +71,12 @@ pub struct NameOwner {
 /// The answer to a [`LocationClaim`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimVerdicts {
-    /// The verdict on the process.
     pub process: LocationVerdict,
     /// One verdict for each disk of the claim. Empty unless the process may act.
     pub disks: Vec<LocationVerdict>,
 }
 
 impl ClaimVerdicts {
-    /// Grants all parts of a claim.
     pub fn granted(claim: &LocationClaim) -> Self {
         Self {
             process: LocationVerdict::Granted,
@@ -110,7 +106,6 @@ pub struct DiskReview {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReviewProgress {
     pub disk_id: DiskId,
-    /// When its review began.
     pub began: Epoch,
     pub shards: Vec<ShardId>,
 }

@@ -4,10 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DiskId, Epoch, FailureDomainId, FeatureLevel, NodeId, Quota, StorageClass, Time};
 
-/// One server process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
-    /// Its name.
     pub node: NodeId,
     /// Listen address, `host:port`.
     pub address: String,
@@ -17,7 +15,6 @@ pub struct NodeInfo {
     pub started: Time,
 }
 
-/// State of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DiskState {
@@ -51,14 +48,10 @@ impl DiskState {
     }
 }
 
-/// One disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskInfo {
-    /// Its name.
     pub disk_id: DiskId,
-    /// The process that serves it.
     pub node: NodeId,
-    /// Its failure domain.
     pub domain: FailureDomainId,
     pub class: StorageClass,
     pub state: DiskState,
@@ -68,7 +61,6 @@ pub struct DiskInfo {
     pub available_bytes: u64,
     /// Size of all blocks in bytes.
     pub used_bytes: u64,
-    /// Number of blocks.
     pub blocks: u64,
     /// When the registry last heard of it.
     pub last_seen: Time,
@@ -85,7 +77,6 @@ impl DiskInfo {
 /// Replicas of one Raft group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupInfo {
-    /// Processes with a replica.
     pub replicas: Vec<NodeId>,
     /// The last known leader. It may have changed.
     pub leader: Option<NodeId>,
@@ -127,7 +118,6 @@ impl ClusterMap {
         })
     }
 
-    /// The entry of a disk.
     pub fn disk(&self, id: DiskId) -> Option<&DiskInfo> {
         let at = self
             .disks
@@ -136,7 +126,6 @@ impl ClusterMap {
         self.disks.get(at)
     }
 
-    /// The entry of a process.
     pub fn node(&self, id: NodeId) -> Option<&NodeInfo> {
         let at = self
             .nodes

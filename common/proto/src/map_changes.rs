@@ -10,23 +10,18 @@ use crate::{
 /// The current values of all entries that have changed since the epochs of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MapChanges {
-    /// The current epoch.
     pub epoch: Epoch,
     /// The current version of the fill levels, if the request has asked for them.
     pub fill_epoch: Option<Epoch>,
     /// The date of the cluster.
     pub time: Time,
-    /// New and moved processes.
     pub nodes: Vec<NodeInfo>,
-    /// Processes that have left the map.
     pub retired: Vec<NodeId>,
     /// New and changed disks. A disk never leaves the map.
     pub disks: Vec<DiskInfo>,
     /// Groups with other replicas or another leader.
     pub groups: Vec<(GroupId, GroupInfo)>,
-    /// All quotas, if one has changed.
     pub quotas: Option<Vec<Quota>>,
-    /// The level of the cluster.
     pub level: FeatureLevel,
 }
 

@@ -22,14 +22,11 @@ const _: () = assert!(
 pub enum MapPart {
     /// The page after the last entries that the peer has.
     After {
-        /// Its last process.
         node: Option<NodeId>,
-        /// Its last disk.
         disk_id: Option<DiskId>,
     },
     /// These entries, with their current silence. Each list has at most [`NAMED_ENTRIES_MAX`].
     Named {
-        /// Processes.
         nodes: Vec<NodeId>,
         disks: Vec<DiskId>,
     },

@@ -11,7 +11,6 @@ pub struct MostFree {
 }
 
 impl MostFree {
-    /// Computes it for a map.
     pub fn from_map(map: &ClusterMap) -> Self {
         let mut most = Self::default();
         for info in map.disks.iter().filter(|info| info.state.takes_writes()) {
@@ -24,7 +23,6 @@ impl MostFree {
         most
     }
 
-    /// The value for a class.
     pub const fn of_class(self, class: StorageClass) -> u64 {
         match class {
             StorageClass::Hdd => self.hdd,

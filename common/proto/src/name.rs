@@ -21,7 +21,6 @@ pub enum BadName {
     /// More than [`NAME_BYTES_MAX`] bytes.
     #[error("a name may not exceed 255 bytes")]
     TooLong,
-    /// `.` or `..`.
     #[error("a name may not be '.' or '..'")]
     Dots,
     /// Holds `/` or NUL.
@@ -30,7 +29,6 @@ pub enum BadName {
 }
 
 impl Name {
-    /// Validates a name.
     pub fn new(bytes: impl Into<Vec<u8>>) -> Result<Self, BadName> {
         let bytes = bytes.into();
         match bytes.as_slice() {

@@ -28,7 +28,6 @@ pub enum DirectoryUse {
 pub struct Ownership {
     pub uid: u32,
     pub gid: u32,
-    /// The permission bits.
     pub mode: u32,
     /// Its ACL. If the mode says that it has one, only the owner has rights until this is known.
     pub acl: Option<PosixAcl>,
@@ -74,7 +73,6 @@ impl Ownership {
             && (new.uid, new.gid, new.mode & !ACL_MASK) == (self.uid, self.gid, mode)
     }
 
-    /// Returns true if the identity may use this directory.
     pub fn permits(&self, identity: &ClientIdentity, used: DirectoryUse) -> bool {
         let needed = match used {
             DirectoryUse::Search => EXECUTE,

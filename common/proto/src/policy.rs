@@ -71,7 +71,6 @@ pub struct ClassPolicy {
 /// The smallest unit that a reader must read to verify or rebuild data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StripePolicy {
-    /// Data bytes of one stripe.
     pub stripe_bytes: u32,
 }
 
@@ -108,7 +107,6 @@ impl AgePolicy {
 /// so is filling a file without a stored byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EditPolicy {
-    /// Not at all.
     Off,
     /// A file may grow, but its stored bytes never change.
     Append,
@@ -126,28 +124,18 @@ pub enum DurabilityPolicy {
     Fsync,
 }
 
-/// The kinds of policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum PolicyKind {
-    /// [`RetentionPolicy`]
     Retention,
-    /// [`ExtentPolicy`]
     Extent,
-    /// [`ClassPolicy`]
     Class,
-    /// [`StripePolicy`]
     Stripe,
-    /// [`InlinePolicy`]
     Inline,
-    /// [`AgePolicy`]
     Age,
-    /// [`EditPolicy`]
     Edit,
-    /// [`DurabilityPolicy`]
     Durability,
 }
 
-/// One policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Policy {
     /// How long old versions are kept.
@@ -156,15 +144,12 @@ pub enum Policy {
     Extent(ExtentPolicy),
     /// Class by size.
     Class(ClassPolicy),
-    /// Stripe size.
     Stripe(StripePolicy),
-    /// Inline limit.
     Inline(InlinePolicy),
     /// Class by age.
     Age(AgePolicy),
     /// Changes of published files.
     Edit(EditPolicy),
-    /// When changes are durable.
     Durability(DurabilityPolicy),
 }
 
@@ -174,16 +159,13 @@ pub enum BadPolicy {
     /// No rows, too many, or not in ascending order of size.
     #[error("an extent policy needs 1 to 16 rows in ascending order of size")]
     Rows,
-    /// A scheme outside of its limits.
     #[error("a scheme needs 1 to 16 data blocks and at most 16 parity blocks")]
     Scheme,
-    /// A size outside of its limits.
     #[error("a size is outside of its limits")]
     Size,
 }
 
 impl Policy {
-    /// Which kind it is.
     pub const fn kind(&self) -> PolicyKind {
         match self {
             Self::Retention(_) => PolicyKind::Retention,
@@ -250,30 +232,24 @@ impl ExtentPolicy {
 /// The effective policies of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicySet {
-    /// Old versions.
     pub retention: RetentionPolicy,
     /// Scheme by size.
     pub extent: ExtentPolicy,
     /// Class by size.
     pub class: ClassPolicy,
-    /// Stripe size.
     pub stripe: StripePolicy,
-    /// Inline limit.
     pub inline: InlinePolicy,
     /// Class by age.
     pub age: AgePolicy,
     /// Changes of published files.
     pub edit: EditPolicy,
-    /// When changes are durable.
     pub durability: DurabilityPolicy,
 }
 
-/// How to store an extent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExtentPlan {
     pub scheme: Scheme,
     pub class: StorageClass,
-    /// Data bytes of a stripe.
     pub stripe_bytes: u32,
 }
 
@@ -327,7 +303,6 @@ impl PolicySet {
         ]
     }
 
-    /// Overrides one kind.
     pub fn set(&mut self, policy: Policy) {
         match policy {
             Policy::Retention(policy) => self.retention = policy,

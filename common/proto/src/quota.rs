@@ -23,7 +23,6 @@ pub enum QuotaRule {
     Accepted,
 }
 
-/// The limits of a quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaLimits {
     /// Largest sum of file sizes, in bytes; `None` for no limit.
@@ -35,7 +34,6 @@ pub struct QuotaLimits {
     pub counts_old: bool,
 }
 
-/// A directory with a quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota {
     pub dir: InodeId,
@@ -43,7 +41,6 @@ pub struct Quota {
     pub limits: QuotaLimits,
 }
 
-/// A quota with its current use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaUse {
     pub quota: Quota,
@@ -54,7 +51,6 @@ pub struct QuotaUse {
 /// What a change adds to a directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QuotaCharge {
-    /// Bytes of files.
     pub bytes: u128,
     /// Files, symlinks and directories.
     pub files: u64,

@@ -38,22 +38,17 @@ pub mod errno {
 /// end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// No such dentry or inode.
     #[error("no such file or directory")]
     NotFound,
-    /// The name is taken.
     #[error("the name already exists")]
     Exists,
-    /// Needs a directory.
     #[error("not a directory")]
     NotDirectory,
     /// Must not be a directory.
     #[error("is a directory")]
     IsDirectory,
-    /// The directory has entries.
     #[error("the directory is not empty")]
     NotEmpty,
-    /// The inode belongs to another shard.
     #[error("the inode belongs to another shard")]
     WrongShard,
     /// The cookie is not that of this transient file.
@@ -74,7 +69,6 @@ pub enum Refusal {
         /// Position of the block in the extent.
         index: u8,
     },
-    /// Not all extents are certified yet.
     #[error("the writer has not yet proved that all blocks of the file are stored")]
     NotCertified,
     /// Too few healthy disks of the class in distinct failure domains.
@@ -88,19 +82,15 @@ pub enum Refusal {
     /// A transaction of the CDC has locked the dentry. Try again.
     #[error("a rename or removal in progress has locked the name; try again")]
     Locked,
-    /// The change spans shards, so the CDC must do it.
     #[error("the change spans shards, so the client must send it to the coordinator")]
     NeedsCoordinator,
     /// A directory would become its own ancestor.
     #[error("a directory cannot be moved below itself")]
     Loop,
-    /// Only servers may send this request.
     #[error("only servers and holders of the cluster secret may send this request")]
     Forbidden,
-    /// An argument is outside of its limits.
     #[error("invalid argument: {0}")]
     Invalid(InvalidArgument),
-    /// Not supported.
     #[error("not supported")]
     Unsupported,
     /// The policy is not valid.
@@ -113,7 +103,6 @@ pub enum Refusal {
     /// its inode has another name.
     #[error("the old version does not exist, is being garbage-collected, or was renamed")]
     NoVersion,
-    /// The inode has no such extended attribute.
     #[error("no such extended attribute")]
     NoAttribute,
     /// The inode cannot have more extended attributes, or not as large ones.
@@ -153,7 +142,6 @@ pub enum Refusal {
     /// Another client records a snapshot of the same directory, or a mirror holds the snapshot.
     #[error("a snapshot of this directory is being recorded or mirrored; try again later")]
     SnapshotBusy,
-    /// The name could be mistaken for a digest.
     #[error("a snapshot cannot be named like a digest; choose another name")]
     SnapshotName,
     /// The directory has `SNAPSHOTS_MAX` snapshots.
@@ -167,7 +155,6 @@ pub enum Refusal {
     CatalogHidden,
 }
 
-/// What is wrong with an extent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ExtentProblem {
     /// It does not begin where the file ends.
@@ -176,7 +163,6 @@ pub enum ExtentProblem {
     /// Size, layout and number of blocks do not go together.
     #[error("its size does not match its layout")]
     Sizes,
-    /// There is no extent at this offset.
     #[error("the file has no extent at that offset")]
     Missing,
     /// More inline bytes than any policy may allow.
@@ -187,7 +173,6 @@ pub enum ExtentProblem {
     State,
 }
 
-/// Which argument is wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum InvalidArgument {
     /// The request does not decode.
@@ -199,13 +184,11 @@ pub enum InvalidArgument {
     /// The inode is of a kind for which the request makes no sense.
     #[error("the inode has the wrong file type")]
     Kind,
-    /// A list is too long.
     #[error("a list is too long")]
     List,
     /// Mode bits that do not exist.
     #[error("unknown mode bits")]
     Mode,
-    /// A number outside of its range.
     #[error("a number is out of range")]
     Range,
     /// An ACL is not valid, or the inode cannot have one.
@@ -269,10 +252,7 @@ pub enum CallError {
     Refused(#[from] Refusal),
     /// Another process leads the group.
     #[error("not the leader of the group")]
-    NotLeader {
-        /// The leader, if known.
-        leader: Option<NodeId>,
-    },
+    NotLeader { leader: Option<NodeId> },
     /// The process does not host that group or disk.
     #[error("this process does not host the group or disk")]
     NotHosted,
@@ -286,10 +266,8 @@ pub enum CallError {
     /// The process cannot serve right now.
     #[error("not available: {0}")]
     Unavailable(String),
-    /// The message is malformed or unknown.
     #[error("the message does not decode")]
     Malformed,
-    /// The connection has no permission for this request.
     #[error("the credential of this connection does not permit the request")]
     Forbidden,
 }

@@ -8,7 +8,6 @@ use crate::cdc::CdcOperation;
 use crate::shard::{ClearPolicy, Replace, SetPolicy, ShardChange};
 use crate::{InodeId, InvalidArgument, Policy, PolicyKind, Refusal, RetentionPolicy, Time};
 
-/// Most directories with a retention lock.
 pub const RETENTION_LOCKS_MAX: usize = 1000;
 /// Longest period of a retention lock, in milliseconds: 100 years.
 pub const RETENTION_MS_MAX: u64 = 36_525 * 24 * 3600 * 1000;

@@ -13,7 +13,6 @@ use crate::retention::{RetentionLocks, UnlockNotice};
 use crate::work::WorkKind;
 use crate::{IDENTITIES_MAX, InodeId, InvalidArgument, Refusal, Time};
 
-/// Most audited directories.
 pub const AUDITED_MAX: usize = 1000;
 /// Longest pause of background work, in milliseconds: 30 days.
 pub const PAUSE_MS_MAX: u64 = 30 * 24 * 3600 * 1000;
@@ -50,7 +49,6 @@ pub struct WorkSetting {
     pub bytes_per_second: Option<u64>,
 }
 
-/// All settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSettings {
     /// Background work that an operator has paused or throttled.
@@ -70,7 +68,6 @@ pub struct ClusterSettings {
 /// A change of one setting. The position of a variant is its number: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SettingChange {
-    /// Pauses background work.
     Pause {
         kind: WorkKind,
         /// For so many milliseconds, at most [`PAUSE_MS_MAX`]; 0 resumes the work.
@@ -85,18 +82,15 @@ pub enum SettingChange {
     },
     /// Replaces the limits of an identity.
     Limit {
-        /// Its name.
         identity: String,
         /// At least [`REQUEST_RATE_MIN`] and [`BYTE_RATE_MIN`].
         limits: RateLimits,
     },
     /// Begins to audit a directory, or changes its scope.
     Watch(InodeId, AuditScope),
-    /// Ends that.
     Unwatch(InodeId),
     /// Asks the collectors to convert files. A request with the same scope begins anew.
     Convert {
-        /// The files.
         scope: ConversionScope,
         /// For people; at most [`CONVERSION_PATH_BYTES_MAX`].
         path: String,
@@ -124,7 +118,6 @@ pub enum SettingChange {
 }
 
 impl ClusterSettings {
-    /// The limits of an identity.
     pub fn limits_of(&self, identity: &str) -> RateLimits {
         self.limits.get(identity).copied().unwrap_or_default()
     }

@@ -30,11 +30,9 @@ pub const SCHEDULE_MS_MIN: u64 = 1_000;
 pub const HISTORY_MAX: usize = SNAPSHOTS_MAX;
 /// A hold that its mirror neither renews nor releases ends after this time: a week.
 pub const HOLD_MS: u64 = 7 * 24 * 3600 * 1000;
-/// Most holds of one snapshot.
 pub const SNAPSHOT_HOLDS_MAX: usize = 16;
 
 impl Name {
-    /// Returns true if this is [`CATALOG_NAME`].
     pub fn is_catalog(&self) -> bool {
         self.as_bytes() == CATALOG_NAME.as_bytes()
     }
@@ -80,21 +78,17 @@ impl fmt::Debug for MerkleDigest {
 /// What a client has computed together with a digest, to save later work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DigestDetail {
-    /// Nothing.
     #[default]
     None,
     /// For a large file. A file that has grown inherits it before it has a digest.
     Prefix(HashedPrefix),
-    /// For a directory.
     Tree(TreeFingerprint),
 }
 
 /// The state of a file's digest after its last whole chunk. It resumes there after an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HashedPrefix {
-    /// The bytes that it covers.
     pub bytes: u64,
-    /// The chaining value.
     pub chain: MerkleDigest,
     /// A short hash of the first chunk with data. Files with the same one may share their prefix.
     pub head: u64,
@@ -116,7 +110,6 @@ pub struct SnapshotIdentity {
     pub date: Time,
     /// The directory of the original.
     pub tree: InodeId,
-    /// The root of the original.
     pub root: InodeId,
 }
 
@@ -133,7 +126,6 @@ pub struct SnapshotLineage {
 /// Keeps a snapshot from being deleted while a mirror sends it, like `zfs hold`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotHold {
-    /// Identifies the mirror.
     pub holder: u64,
     /// The steady time of the catalog's shard at which the hold ends.
     pub until: Time,
@@ -168,14 +160,12 @@ impl SnapshotId {
 /// Consecutive snapshots of one chain. Some may be deleted, and some not taken yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SnapshotRange {
-    /// The first one.
     pub first: SnapshotId,
     /// The number after that of the last one.
     pub end: u64,
 }
 
 impl SnapshotRange {
-    /// Returns true if the snapshot is one of these.
     pub fn contains(self, id: SnapshotId) -> bool {
         id.tree == self.first.tree && (self.first.number()..self.end).contains(&id.number())
     }
@@ -184,11 +174,8 @@ impl SnapshotRange {
 /// What has made a snapshot. Schedules and mirrors delete only their own snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotOrigin {
-    /// A client.
     Request,
-    /// The schedule of the directory.
     Schedule,
-    /// A mirror, to send it.
     Mirror,
     /// An operator. The shard puts this in the place of `Request`.
     Operator,
@@ -224,20 +211,14 @@ pub enum SnapshotStage {
         /// The steady time of the catalog's shard from which the snapshot may be removed.
         deadline: Time,
     },
-    /// It is complete.
     Published,
 }
 
-/// One snapshot in a catalog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotInfo {
-    /// Its identity.
     pub id: SnapshotId,
-    /// Its name in `.snapshots`.
     pub name: Name,
-    /// What has made it.
     pub origin: SnapshotOrigin,
-    /// Whether it is complete.
     pub stage: SnapshotStage,
     /// The date at which its recording began. It has all changes acknowledged before.
     pub created: Time,
@@ -254,7 +235,6 @@ pub struct SnapshotInfo {
 }
 
 impl SnapshotInfo {
-    /// Returns true if the snapshot is complete.
     pub fn is_published(&self) -> bool {
         self.stage == SnapshotStage::Published
     }

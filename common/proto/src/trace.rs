@@ -34,7 +34,6 @@ impl RequestOrigin {
     /// Length on the wire, in bytes.
     pub const BYTES: usize = 36;
 
-    /// The bytes on the wire.
     pub fn to_bytes(self) -> [u8; Self::BYTES] {
         let mut bytes = [0; Self::BYTES];
         bytes[..8].copy_from_slice(&self.trace.map_or(0, |id| id.0).to_le_bytes());

@@ -7,12 +7,10 @@ use crate::{FeatureLevel, LevelRange, NodeId};
 /// Longest name of a version, in bytes.
 pub const VERSION_BYTES_MAX: usize = 64;
 
-/// The program of a process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProgramVersion {
     /// As in `0.1.0`, at most [`VERSION_BYTES_MAX`] bytes.
     pub version: String,
-    /// The levels that it supports.
     pub levels: LevelRange,
 }
 
@@ -37,7 +35,6 @@ pub enum Admission {
     Admitted,
     /// It does not support the level of the cluster.
     WrongLevel {
-        /// The level of the cluster.
         level: FeatureLevel,
         /// A version that supports it.
         version: String,
@@ -56,13 +53,11 @@ pub struct ProcessVersion {
 /// The level of the cluster and the versions of its processes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpgradeStatus {
-    /// The level of the cluster.
     pub level: FeatureLevel,
     /// All registered processes, in order of their names.
     pub processes: Vec<ProcessVersion>,
 }
 
-/// The next step of an upgrade.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpgradeStep {
     /// No process supports a newer level.
@@ -74,7 +69,6 @@ pub enum UpgradeStep {
 }
 
 impl UpgradeStatus {
-    /// Returns the next step.
     pub fn next_step(&self) -> UpgradeStep {
         let newest = |process: &ProcessVersion| process.program.levels.newest;
         let common = self.processes.iter().map(newest).min();

@@ -13,7 +13,6 @@ pub enum WorkKind {
     Repair,
     /// Moves blocks from full disks to emptier ones, and old files to HDD.
     Balance,
-    /// Verifies all blocks.
     Scrub,
     /// Removes expired versions and erases their blocks.
     Collect,
@@ -63,7 +62,6 @@ impl FromStr for WorkKind {
     }
 }
 
-/// The progress of one kind of work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkProgress {
     /// Bytes read, written or erased per second, over the last ten seconds.

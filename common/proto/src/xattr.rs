@@ -20,13 +20,11 @@ pub enum BadXattrName {
     /// More than [`XATTR_NAME_BYTES_MAX`] bytes.
     #[error("the name of an extended attribute may not exceed 255 bytes")]
     TooLong,
-    /// Holds NUL.
     #[error("the name of an extended attribute may not contain NUL")]
     Nul,
 }
 
 impl XattrName {
-    /// Validates a name.
     pub fn new(bytes: impl Into<Vec<u8>>) -> Result<Self, BadXattrName> {
         let bytes = bytes.into();
         match bytes.as_slice() {
@@ -62,7 +60,6 @@ impl<'de> Deserialize<'de> for XattrName {
     }
 }
 
-/// An extended attribute.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Xattr {
     pub name: XattrName,
@@ -83,7 +80,6 @@ pub fn xattrs_fit<'a>(all: impl Iterator<Item = (&'a XattrName, &'a [u8])>) -> b
 /// What to do if the attribute exists or is missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum XattrMode {
-    /// Set it.
     Set,
     /// Refuse with `Exists` if it is there (`XATTR_CREATE`).
     Create,

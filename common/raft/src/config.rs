@@ -9,10 +9,8 @@ use eggs_machine::{StateMachine, TableSpec};
 use eggs_proto::replicas::StorePosition;
 use eggs_proto::{GroupId, NodeId};
 
-/// Configuration of one process.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// The incarnation of this process.
     pub node: NodeId,
     /// Directory of the log and the state. It is created if it does not exist.
     pub dir: PathBuf,
@@ -108,7 +106,6 @@ impl Timing {
     }
 }
 
-/// Limits of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Commands of one group that wait for a log entry. Further commands fail with
@@ -169,7 +166,6 @@ impl Default for Limits {
 #[derive(Clone)]
 pub struct GroupSpec {
     pub group: GroupId,
-    /// Its state machine.
     pub machine: Arc<dyn StateMachine>,
     /// Its initial voters, equal on all nodes. They are used only for a new group. On other nodes
     /// the replica stays empty until a leader adds it.

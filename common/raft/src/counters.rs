@@ -17,7 +17,6 @@ pub struct LogCounters {
     pub entries: AtomicU64,
     /// Those of them that only the end of a deferral has caused.
     pub deferred_entries: AtomicU64,
-    /// Commands in all these entries.
     pub commands: AtomicU64,
     /// Flushes of the log, which all groups share.
     pub flushes: AtomicU64,

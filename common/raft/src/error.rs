@@ -6,17 +6,14 @@ use eggs_proto::{GroupId, NodeId};
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The configuration is invalid.
     #[error("bad configuration: {0}")]
     Config(String),
     /// The file system returned an error.
     #[error("{action}: {source}")]
     Io {
-        /// The attempted action.
         action: String,
         source: std::io::Error,
     },
-    /// Another process has opened the store in this directory.
     #[error(
         "another process uses the store in {0}: stop that process, or choose another directory"
     )]
@@ -26,15 +23,12 @@ pub enum StartError {
     Store {
         /// `log` or `state`.
         store: &'static str,
-        /// The store's error message.
         cause: String,
     },
-    /// The store has detected corruption.
     #[error("the {store} store is damaged: {cause}")]
     DamagedStore {
         /// `log` or `state`.
         store: &'static str,
-        /// The store's error message.
         cause: String,
     },
     /// The log ends before the last entry that this replica acknowledged: the disk has lost data.
@@ -50,9 +44,7 @@ pub enum StartError {
     #[error("the log of {group} is damaged at {index}: {cause}")]
     DamagedLog {
         group: GroupId,
-        /// Index of the record.
         index: u64,
-        /// What is wrong.
         cause: String,
     },
     /// A newer version wrote the stores.
@@ -68,11 +60,7 @@ pub enum StartError {
     State(#[from] Fault),
     /// openraft did not start the group.
     #[error("{group} does not start: {cause}")]
-    Group {
-        group: GroupId,
-        /// The error message.
-        cause: String,
-    },
+    Group { group: GroupId, cause: String },
 }
 
 impl StartError {
@@ -112,17 +100,13 @@ impl StartError {
 pub enum ProposeError {
     /// Another replica leads, or there is no known leader.
     #[error("this replica does not lead")]
-    NotLeader {
-        /// The leader, if known.
-        leader: Option<NodeId>,
-    },
+    NotLeader { leader: Option<NodeId> },
     /// Too many commands are waiting. This one was not accepted.
     #[error("too many commands are waiting")]
     Overloaded,
     /// The command did not finish in time.
     #[error("the deadline has passed")]
     Deadline,
-    /// The group has stopped on this node.
     #[error("the group has stopped")]
     Stopped,
     /// The command does not fit into a log entry. It was not accepted.
@@ -138,20 +122,14 @@ pub enum ProposeError {
 pub enum ReadError {
     /// Another replica leads, or there is no known leader.
     #[error("this replica does not lead")]
-    NotLeader {
-        /// The leader, if known.
-        leader: Option<NodeId>,
-    },
+    NotLeader { leader: Option<NodeId> },
     /// The leadership was not confirmed, or the read index not applied, in time.
     #[error("the deadline has passed")]
     Deadline,
-    /// Too many reads are waiting.
     #[error("too many reads are waiting")]
     Overloaded,
-    /// The group is being restored from a backup.
     #[error("the group is being restored")]
     Restoring,
-    /// The group has stopped on this node.
     #[error("the group has stopped")]
     Stopped,
 }
@@ -159,7 +137,6 @@ pub enum ReadError {
 /// Why a peer did not respond.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransportError {
-    /// The connection failed.
     #[error("{0} is unreachable: {1}")]
     Unreachable(NodeId, String),
     /// The peer did not respond in time.

@@ -67,7 +67,6 @@ impl FaultReporter {
         std::io::Error::other(cause)
     }
 
-    /// True if a fault was reported.
     pub fn is_set(&self) -> bool {
         self.first.borrow().is_some()
     }

@@ -17,12 +17,10 @@ pub(crate) trait PublishedState {
     /// Age of the last message of this leader that a quorum has acknowledged.
     fn quorum_ack_age(&self) -> Option<Duration>;
 
-    /// The known leader.
     fn known_leader(&self) -> Option<NodeId> {
         self.leader_and_vote().0
     }
 
-    /// The current term.
     fn known_term(&self) -> u64 {
         self.leader_and_vote().1.leader_id.term
     }

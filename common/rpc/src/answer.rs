@@ -27,18 +27,13 @@ pub trait PayloadSource: Send + 'static {
 
 /// The payload of an answer.
 pub enum Bulk {
-    /// Bytes in memory.
     Memory(Payload),
-    /// Bytes from another source.
     Source(Box<dyn PayloadSource>),
 }
 
-/// An answer of a server.
 #[derive(Debug, Default)]
 pub struct Answer {
-    /// The encoded message.
     pub body: Bytes,
-    /// Bulk data of the answer.
     pub payload: Bulk,
 }
 

@@ -59,7 +59,6 @@ struct TableState {
     entries: Mutex<TableEntries>,
 }
 
-/// The connections of one listener.
 #[derive(Debug)]
 pub struct ConnectionTable(Arc<TableState>);
 

@@ -21,28 +21,22 @@ pub enum RpcError {
     /// The client could not connect.
     #[error("connect to {address}: {source}")]
     Connect {
-        /// Address of the server.
         address: SocketAddr,
         /// The cause. All callers that waited for this connection share it.
         source: Arc<io::Error>,
     },
     /// One side does not trust the authority of the other.
     #[error("the credential belongs to another cluster than {address}, or to a replaced authority")]
-    Unauthorized {
-        /// Address of the server.
-        address: SocketAddr,
-    },
+    Unauthorized { address: SocketAddr },
     /// The server does not accept the credential of this client.
     #[error("{address} refuses this client: {verdict}")]
     NotAdmitted {
-        /// Address of the server.
         address: SocketAddr,
         verdict: AdmissionVerdict,
     },
     /// The two sides have no protocol version in common, or the server speaks another protocol.
     #[error("{address} speaks an incompatible protocol: {reason}")]
     Version {
-        /// Address of the server.
         address: SocketAddr,
         /// What the client received instead.
         reason: String,
@@ -50,7 +44,6 @@ pub enum RpcError {
     /// The reply did not arrive in time.
     #[error("no answer from {address} in time")]
     Deadline {
-        /// Address of the server.
         address: SocketAddr,
         /// Whether the server may have executed the request.
         delivery: Delivery,
@@ -58,12 +51,10 @@ pub enum RpcError {
     /// The connection broke before the reply arrived.
     #[error("connection to {address} was lost")]
     Closed {
-        /// Address of the server.
         address: SocketAddr,
         /// Whether the server may have executed the request.
         delivery: Delivery,
     },
-    /// The request exceeds the limits of a frame.
     #[error(
         "a request of {body} + {payload} bytes exceeds the limit of \
          {BODY_BYTES_MAX} + {PAYLOAD_BYTES_MAX}"

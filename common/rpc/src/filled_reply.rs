@@ -7,13 +7,11 @@ use eggs_proto::TraceField;
 /// The reply to [`Client::call_into`](crate::Client::call_into).
 #[derive(Debug)]
 pub struct FilledReply {
-    /// The encoded message.
     pub body: Bytes,
     /// The filled memory. `None` if the payload had another length, as in a refusal.
     pub parts: Option<Vec<BytesMut>>,
 }
 
-/// A reply as the connection received it.
 #[derive(Debug, Default)]
 pub(crate) struct ReceivedReply {
     pub(crate) body: Bytes,

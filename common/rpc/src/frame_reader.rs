@@ -17,7 +17,6 @@ const ALIGNED_BYTES_MIN: usize = 64 << 10;
 /// Why the reader stopped.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReadError {
-    /// The connection broke.
     #[error("connection lost: {0}")]
     Io(#[from] io::Error),
     /// The received bytes are not a frame.
@@ -46,7 +45,6 @@ impl FrameReader {
         }
     }
 
-    /// Returns the number of buffered bytes.
     pub(crate) const fn buffered(&self) -> usize {
         self.end - self.start
     }

@@ -16,12 +16,9 @@ use crate::CertifiedKey;
 use crate::answer::Answer;
 use crate::handshake::PeerCertificate;
 
-/// A received request.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// Type of the message.
     pub kind: MessageKind,
-    /// The encoded message.
     pub body: Bytes,
     /// Bulk data of the request.
     pub payload: Bytes,
@@ -32,7 +29,6 @@ pub struct Request {
 /// A reply. Refusals are replies, too; the body contains them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reply {
-    /// The encoded message.
     pub body: Bytes,
     /// Bulk data of the reply.
     pub payload: Bytes,
@@ -46,7 +42,6 @@ pub struct Peer {
     /// Authenticated identity of a restricted client; `None` for all others. The handler must check
     /// each of its requests.
     pub identity: Option<Arc<ClientIdentity>>,
-    /// Address of the client.
     pub address: SocketAddr,
     /// Program name that the client claims, for logs.
     pub program: String,
@@ -57,7 +52,6 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// What the certificate of the peer says.
     pub fn claims(&self) -> &CertificateClaims {
         &self.certificate.claims
     }
@@ -90,7 +84,6 @@ impl Peer {
 /// The server stops reading from a connection with too many requests in flight. So a handler must
 /// not wait for another request of the same connection.
 pub trait Handler: Send + Sync + 'static {
-    /// Handles one request and returns the answer.
     fn handle(&self, peer: &Peer, request: Request) -> impl Future<Output = Answer> + Send;
 
     /// Decides whether a restricted client may connect. The server asks again every second, and

@@ -72,7 +72,6 @@ impl From<io::Error> for HandshakeError {
     }
 }
 
-/// The verified certificate of a peer.
 #[derive(Debug)]
 pub(crate) struct PeerCertificate {
     pub(crate) claims: CertificateClaims,
@@ -91,7 +90,6 @@ pub(crate) struct TlsSession {
     pub(crate) pass: Option<GatePass>,
 }
 
-/// A connection after its handshake.
 pub(crate) struct HandshakeConnection {
     pub(crate) reader: FrameReader,
     pub(crate) writer: WriteSide,
@@ -108,7 +106,6 @@ pub struct DetachedConnection {
 }
 
 impl TlsSession {
-    /// Runs the connecting side.
     pub(crate) async fn connect(
         stream: TcpStream,
         credentials: &Credentials,
@@ -222,7 +219,6 @@ impl TlsSession {
         Ok(own)
     }
 
-    /// Sends the last message.
     pub(crate) async fn send_welcome(
         &mut self,
         verdict: AdmissionVerdict,
@@ -237,7 +233,6 @@ impl TlsSession {
         self.send_message(Direction::Answer, &welcome).await
     }
 
-    /// Ends the handshake.
     pub(crate) fn split(self) -> io::Result<HandshakeConnection> {
         let (reader, writer) = match self.protection {
             WireProtection::Encrypted => transport::split_encrypted(*self.stream),

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// Most addresses of one name.
 const ADDRESSES_MAX: usize = 16;
 /// The least time between two lookups of a name, and the time after which one counts as stuck.
 const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
@@ -38,12 +37,10 @@ pub enum AddressError {
     /// The text has another form.
     #[error("'{0}' is not an address such as storage1:7000, 10.0.0.1:7000 or [fd00::1]:7000")]
     Malformed(String),
-    /// The resolver has no address for the name.
     #[error("cannot resolve {name}: {cause}; check its spelling, and DNS or /etc/hosts")]
     Unknown {
         /// `HOST:PORT`.
         name: String,
-        /// What the resolver says.
         cause: String,
     },
     /// Other hosts could not reach this process. Debian gives a host's own name such an address.

@@ -11,7 +11,6 @@ pub fn machine_memory_bytes() -> usize {
     (info.totalram as usize).saturating_mul(info.mem_unit as usize)
 }
 
-/// Limits of a server.
 #[derive(Clone, Debug)]
 pub struct ServerLimits {
     /// Maximum number of authenticated connections of clients. Servers have as many of their own.
@@ -74,7 +73,6 @@ impl Default for ServerLimits {
     }
 }
 
-/// Limits of a client.
 #[derive(Clone, Debug)]
 pub struct ClientLimits {
     /// Maximum number of requests in flight per connection. More wait within their time-out.

@@ -28,7 +28,6 @@ pub(crate) struct ReplySlot {
     pub(crate) _unread: Option<ReplyCharge>,
 }
 
-/// A frame to send.
 pub(crate) struct OutFrame {
     pub(crate) direction: Direction,
     pub(crate) kind: MessageKind,
@@ -75,7 +74,6 @@ struct QueueState {
     closed: bool,
 }
 
-/// The queue of one connection.
 #[derive(Default)]
 pub(crate) struct SendQueue {
     state: Mutex<QueueState>,
@@ -86,7 +84,6 @@ pub(crate) struct SendQueue {
 pub(crate) struct QueueClosed;
 
 impl SendQueue {
-    /// Adds a frame.
     pub(crate) fn push(&self, frame: OutFrame) -> Result<(), QueueClosed> {
         let mut state = self.state.lock();
         if state.closed {

@@ -18,7 +18,6 @@ fn issue(subject: CertificateSubject) -> Credentials {
         .into()
 }
 
-/// The credentials of the operator.
 pub fn operator() -> Credentials {
     issue(CertificateSubject::Operator)
 }

@@ -30,7 +30,6 @@ const BUFFER_BYTES: usize = 64 << 10;
 const SEND_BYTES_MAX: usize = 256 << 10;
 const EPOCH: UnixTime = UnixTime::since_unix_epoch(Duration::ZERO);
 
-/// An encrypted connection.
 pub(crate) type EncryptedStream = TlsStream<BufReader<TcpStream>>;
 
 static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {

@@ -83,7 +83,6 @@ impl TracePrefix {
     }
 }
 
-/// The trace of a received request.
 #[derive(Default)]
 pub(crate) struct RequestTrace {
     pub(crate) context: TraceContext,

@@ -39,7 +39,6 @@ pub(crate) enum WriteSide {
     },
 }
 
-/// Splits a connection.
 pub(crate) fn split_plain(stream: TcpStream) -> (ReadSide, WriteSide) {
     let (socket, writer) = stream.into_split();
     let reader = ReadSide::Plain {
@@ -49,7 +48,6 @@ pub(crate) fn split_plain(stream: TcpStream) -> (ReadSide, WriteSide) {
     (reader, WriteSide::Plain(writer))
 }
 
-/// Splits an encrypted connection.
 pub(crate) fn split_encrypted(stream: EncryptedStream) -> (ReadSide, WriteSide) {
     let (reader, writer) = tokio::io::split(stream);
     let writer = WriteSide::Encrypted {

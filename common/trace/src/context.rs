@@ -78,20 +78,17 @@ impl TraceContext {
         self
     }
 
-    /// Returns the context of the current task.
     pub fn current() -> Self {
         let mut context: Self = CURRENT.try_with(Clone::clone).unwrap_or_default();
         context.span = context.span.map(|_| Span::current());
         context
     }
 
-    /// Runs a future in this context.
     pub fn scope<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         let span = self.span.clone().unwrap_or_else(Span::none);
         CURRENT.scope(self, future.instrument(span))
     }
 
-    /// Runs a function in this context.
     pub fn run<T>(self, function: impl FnOnce() -> T) -> T {
         let _entered = self.span.clone().map(Span::entered);
         CURRENT.sync_scope(self, function)
@@ -109,7 +106,6 @@ pub(crate) fn is_traced() -> bool {
     CURRENT.try_with(|context| context.span.is_some()) == Ok(true)
 }
 
-/// Returns the id of the current request.
 pub fn current_id() -> Option<TraceId> {
     CURRENT.try_with(|context| context.id).ok().flatten()
 }

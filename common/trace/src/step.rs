@@ -37,12 +37,10 @@ impl OpenStep {
         export::span_id(&self.0)
     }
 
-    /// Ends the step successfully.
     pub fn end(mut self) {
         self.record_status(None);
     }
 
-    /// Ends the step with its result.
     pub fn end_with<T, E: Display>(mut self, result: &Result<T, E>) {
         self.record_status(result.as_ref().err().map(|error| error as _));
     }

@@ -12,7 +12,6 @@ pub(super) const HEADROOM_PARTS: u64 = 20;
 /// further file is due, the shard needs no walk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SettledShard {
-    /// The last change of the shard.
     changed: FileTime,
     /// The numbers of changed age policies and of moved directories, in the whole cluster.
     inheritance: (u64, u64),
@@ -21,7 +20,6 @@ pub struct SettledShard {
 }
 
 impl SettledShard {
-    /// `cluster` has the counts of all shards.
     pub const fn new(changed: FileTime, cluster: ChangeCounts, flash_disks: usize) -> Self {
         Self {
             changed,

@@ -18,7 +18,6 @@ const SILENT_MS_MAX: u64 = 15_000;
 /// So many collectors share the repair of one shard. Each of them reads its lists.
 const SLICES: u64 = 16;
 
-/// Returns true if this collector works on a shard.
 pub fn is_shard_of(map: &ClusterMap, collector: NodeId, shard: ShardId) -> bool {
     let chosen =
         running_collectors(map).max_by_key(|node| (rendezvous_weight(*node, shard), *node));
@@ -46,7 +45,6 @@ fn running_collectors(map: &ClusterMap) -> impl Iterator<Item = NodeId> {
 pub struct ShardAssignment(Range<u64>);
 
 impl ShardAssignment {
-    /// All files.
     pub const ALL: Self = Self(0..SLICES << 40);
 
     /// The assignment of a collector among those that run.
@@ -62,14 +60,12 @@ impl ShardAssignment {
         }
     }
 
-    /// The shards with files of this assignment.
     pub fn shards(&self) -> impl Iterator<Item = ShardId> + use<> {
         (self.0.start >> 32..self.0.end.div_ceil(1 << 32))
             .take(SHARD_COUNT)
             .map(|shard| ShardId(shard as u8))
     }
 
-    /// Returns true if the file belongs to this assignment.
     pub fn contains(&self, file: InodeId) -> bool {
         let hash = Checksum::of_block(&file.get().to_be_bytes()).0;
         self.0

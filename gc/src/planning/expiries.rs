@@ -47,7 +47,6 @@ pub struct ExpiryFacts {
 /// Which directories the shard has to list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DirectorySearch {
-    /// None.
     Nothing,
     /// Those whose old versions have changed since this count.
     Changed(u64),
@@ -70,7 +69,6 @@ struct LastWalk {
     directories: u64,
 }
 
-/// The index of one shard.
 #[derive(Clone, Debug, Default)]
 pub struct ExpiryIndex {
     due: BTreeSet<(Time, InodeId)>,

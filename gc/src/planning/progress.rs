@@ -14,7 +14,6 @@ const ESTIMATE_WINDOW: Duration = Duration::from_secs(600);
 pub struct WorkSample {
     /// Time since any fixed moment.
     pub at: Duration,
-    /// All bytes so far.
     pub bytes: u64,
     /// See [`WorkProgress::left`].
     pub left: u64,

@@ -12,7 +12,6 @@ use eggs_proto::{DiskId, InodeId, NodeId};
 
 /// Time until the next attempt for the same report.
 const RETRY: Duration = Duration::from_secs(60);
-/// Most extents in one round.
 const EXTENTS_MAX: usize = 256;
 /// Most remembered attempts. Further reports wait.
 const TRIED_MAX: usize = 1 << 16;
@@ -22,7 +21,6 @@ const PROBED: usize = 16;
 /// A block server is unreachable after so long without an answer. A dead one is stale before that.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(15);
 
-/// The reported blocks of one extent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReportedExtent {
     /// The file, as the client claims.

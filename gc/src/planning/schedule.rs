@@ -17,13 +17,11 @@ pub struct PassFacts {
     pub productive: bool,
     /// A shard has changed since the pass before.
     pub changed: bool,
-    /// Duration of the pass.
     pub took: Duration,
     /// Milliseconds until the next deadline.
     pub due_in_ms: Option<u64>,
 }
 
-/// The schedule of passes.
 #[derive(Clone, Copy, Debug)]
 pub struct PassSchedule {
     /// Usual pause while the cluster is in use.
@@ -31,7 +29,6 @@ pub struct PassSchedule {
 }
 
 impl PassSchedule {
-    /// The pause after a pass.
     pub fn pause_after(&self, last: &PassFacts) -> Duration {
         let shortest = self.interval / 10;
         if last.productive {

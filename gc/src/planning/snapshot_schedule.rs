@@ -15,7 +15,6 @@ const BUSY_MS: u64 = 1_000;
 /// What a schedule asks for now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchedulePlan {
-    /// The next step.
     pub step: ScheduleStep,
     /// The snapshots to delete, the oldest one first.
     pub surplus: Vec<SnapshotId>,
@@ -28,10 +27,8 @@ pub struct SchedulePlan {
     pub allowed_lag_ms: u64,
 }
 
-/// The next step of a schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScheduleStep {
-    /// Take a snapshot.
     Take,
     /// Look again after so many milliseconds.
     Wait(u64),

@@ -23,7 +23,6 @@ pub struct SnapshotMemory {
     pub parts_count: Option<u64>,
     /// The earliest deadline of an unfinished snapshot.
     pub next_deadline: Option<Time>,
-    /// The schedules in its catalogs.
     pub schedules: KnownSchedules,
 }
 

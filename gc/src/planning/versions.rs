@@ -31,9 +31,7 @@ pub enum CollectSteps {
 /// An old version to collect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DueVersion {
-    /// The old version.
     pub version: OldVersion,
-    /// The steps to collect it.
     pub steps: CollectSteps,
 }
 

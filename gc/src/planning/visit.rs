@@ -32,7 +32,6 @@ pub struct ShardMemory {
 /// The parts of a shard that a pass visits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VisitScope {
-    /// Transient files.
     pub transients: bool,
     pub garbage: bool,
 }
@@ -63,7 +62,6 @@ impl ShardMemory {
             || (is_waiting && usage.now.ms_since(usage.logged) > UNLOGGED_MS_MAX)
     }
 
-    /// The next deadline on this shard.
     pub fn next_due(&self) -> Option<Time> {
         let of_files = super::versions::earliest(self.next_transient, self.expiries.next_due());
         super::versions::earliest(of_files, self.snapshots.next_deadline)

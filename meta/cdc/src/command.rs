@@ -12,9 +12,7 @@ use serde::{Deserialize, Serialize};
 pub enum CdcCommand {
     /// Starts a transaction, unless one exists for this request id.
     Begin {
-        /// The client's request id.
         id: RequestId,
-        /// The requested operation.
         operation: CdcOperation,
     },
     /// Reports the result of a step.
@@ -23,7 +21,6 @@ pub enum CdcCommand {
         /// The number of the step. A report for another than the current step is ignored, unless
         /// [`step_at`](crate::step_at) knows it.
         serial: u32,
-        /// The shard's reply.
         outcome: StepOutcome,
     },
     /// Corrects the stored parent of a directory; see `CdcRequest::FixParent`.
@@ -36,12 +33,7 @@ pub enum CdcCommand {
     },
     /// Refuses a request for a reason that only the leader knows, unless a transaction for it
     /// exists.
-    Refuse {
-        /// The client's request id.
-        id: RequestId,
-        /// The reason.
-        refusal: Refusal,
-    },
+    Refuse { id: RequestId, refusal: Refusal },
 }
 
 impl CdcCommand {
@@ -51,7 +43,6 @@ impl CdcCommand {
     }
 }
 
-/// The result of a step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StepOutcome {
     /// The shard has applied the step.
@@ -91,11 +82,8 @@ impl StepOutcome {
 /// The outcome of a transaction. Stored: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TransactionOutcome {
-    /// The operation is done.
     Done,
-    /// The directory is created.
     Made {
-        /// The new directory.
         dir: InodeId,
     },
     /// The transaction was rolled back.
@@ -105,7 +93,6 @@ pub enum TransactionOutcome {
 }
 
 impl TransactionOutcome {
-    /// The reply to the client.
     pub fn into_answer(self) -> CallResult<CdcReply> {
         match self {
             Self::Done => Ok(CdcReply::Done),
@@ -121,11 +108,8 @@ impl TransactionOutcome {
 /// The result of a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CdcAnswer {
-    /// The transaction is running.
     Running(TransactionId),
-    /// The transaction has ended.
     Finished {
-        /// The client's request id.
         request: RequestId,
         outcome: TransactionOutcome,
     },
@@ -133,7 +117,6 @@ pub enum CdcAnswer {
     Overloaded,
     /// The step is not the current one, or the transaction has ended.
     Ignored,
-    /// The result of a fix.
     Fixed(Result<(), Refusal>),
 }
 

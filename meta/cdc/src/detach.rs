@@ -10,7 +10,6 @@ use eggs_proto::InodeId;
 use crate::state;
 use crate::transaction::TransactionStep;
 
-/// The step that bars a directory.
 pub(crate) fn detach_step(store: &dyn StoreRead, dir: InodeId) -> Result<TransactionStep, Fault> {
     let leaving = state::pending_removals(store, dir)? > 0;
     Ok(TransactionStep::Detach { dir, leaving })

@@ -55,7 +55,6 @@ impl DrivenTransactions {
         }
     }
 
-    /// The number of driven transactions.
     pub fn count(&self) -> usize {
         self.0.len()
     }

@@ -26,10 +26,8 @@ const PROPOSE_PAUSE: Duration = Duration::from_millis(20);
 /// The longest wait for a locked name, by the monotonic clock.
 const LOCK_WAIT: Duration = Duration::from_millis(LOCK_WAIT_MS);
 
-/// The clocks of the leader.
 #[derive(Clone, Copy, Debug)]
 pub struct DriverClocks {
-    /// The clocks of the coordinator's group.
     pub group: ClockReading,
     /// The monotonic clock, as the time since any fixed moment.
     pub monotonic: Duration,
@@ -63,7 +61,6 @@ pub enum DriverAction {
     Propose(CommandHeader, CdcCommand),
     /// Send this outcome to the clients that wait for the request: [`DriverEvent::Resumed`].
     Tell(RequestId, TransactionOutcome),
-    /// Drop the driver.
     End(DriverEnd),
 }
 
@@ -72,7 +69,6 @@ pub enum DriverAction {
 pub enum DriverEnd {
     /// The transaction has ended. The server sends the outcome to waiting clients.
     Finished {
-        /// The client's request id.
         request: RequestId,
         outcome: TransactionOutcome,
     },
@@ -82,7 +78,6 @@ pub enum DriverEnd {
     UnexpectedReply,
 }
 
-/// Drives one transaction.
 #[derive(Debug)]
 pub struct TransactionDriver {
     transaction: TransactionId,

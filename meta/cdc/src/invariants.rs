@@ -16,7 +16,6 @@ use crate::outcomes::{self, RequestRecord};
 use crate::transaction::{TargetLock, Transaction, TransactionPhase, TransactionStep};
 use crate::{keys, state};
 
-/// Checks the whole state.
 pub fn check_state(store: &dyn StoreRead) -> Result<Vec<Finding>, Fault> {
     let (mut after, mut findings) = (None, Vec::new());
     loop {

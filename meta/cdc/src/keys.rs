@@ -21,7 +21,6 @@ pub(crate) const COUNTERS: Table = Table(20);
 pub(crate) const STUCK: Table = Table(21);
 pub(crate) const LEAVING: Table = Table(22);
 
-/// The tables of the coordinator.
 pub const CDC_TABLES: [TableSpec; 7] = [
     table_spec(TRANSACTIONS, "cdc_transactions"),
     table_spec(PARENTS, "cdc_parents"),

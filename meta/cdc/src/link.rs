@@ -29,7 +29,6 @@ const LOCK_TARGET: TransactionStep = TransactionStep::LockTarget {
     guess: InodeKind::File,
 };
 
-/// The first step.
 pub(crate) fn first_step(link: LinkRequest<'_>) -> TransactionStep {
     if link.locks_source() && lock_order(link.source) <= lock_order(link.target) {
         TransactionStep::LockSource
@@ -78,7 +77,6 @@ pub(crate) fn advance(
     }
 }
 
-/// The next action after a lock.
 fn after_lock(transaction: &Transaction, link: LinkRequest<'_>) -> NextAction {
     NextAction::To(if transaction.target == TargetLock::NotHeld {
         LOCK_TARGET

@@ -23,13 +23,9 @@ const CLIENT_TAG: u64 = 0x43_4443 << 40;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextStep {
     pub transaction: TransactionId,
-    /// The client's request id.
     pub request: RequestId,
-    /// The number of the step.
     pub serial: u32,
-    /// The shard to ask.
     pub shard: ShardId,
-    /// The requested change.
     pub change: ShardChange,
     /// Until this time, a `Locked` reply leads to another attempt. `None` if `Locked` is a final
     /// refusal.
@@ -37,7 +33,6 @@ pub struct NextStep {
 }
 
 impl NextStep {
-    /// The request to the shard.
     pub fn shard_call(&self) -> ShardCall {
         ShardCall {
             shard: self.shard,

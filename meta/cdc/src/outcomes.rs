@@ -18,9 +18,7 @@ const FORGET_PER_END: usize = 2;
 /// The state of a request. Stored: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum RequestRecord {
-    /// Its transaction is running.
     Running(TransactionId),
-    /// Its transaction has ended.
     Finished(TransactionOutcome),
 }
 

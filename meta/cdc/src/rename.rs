@@ -19,7 +19,6 @@ use crate::transaction::{
 };
 use crate::{StepOutcome, TransactionOutcome, detach, exchange, rollback, state};
 
-/// The first step.
 pub(crate) fn first_step(rename: RenameRequest<'_>) -> TransactionStep {
     if lock_order(rename.source) <= lock_order(rename.target) {
         TransactionStep::LockSource

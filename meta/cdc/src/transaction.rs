@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 
 use crate::{DETACH_WAIT_MS, LOCK_WAIT_MS, TransactionOutcome};
 
-/// A running transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Transaction {
     pub request: RequestId,
@@ -17,7 +16,6 @@ pub(crate) struct Transaction {
     pub operation: CdcOperation,
     /// The number of the current step. It matches replies to steps.
     pub serial: u32,
-    /// The current step.
     pub step: TransactionStep,
     /// The inode of the source's name, while the transaction holds its lock.
     pub source: Option<InodeId>,
@@ -44,33 +42,51 @@ pub(crate) enum TargetLock {
 /// The steps of all transactions. Stored: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum TransactionStep {
-    /// Create the inode of a new directory.
-    Create { dir: InodeId },
+    Create {
+        dir: InodeId,
+    },
     /// Give the new directory its name. This is the commit point.
-    Attach { dir: InodeId },
+    Attach {
+        dir: InodeId,
+    },
     /// Undo `Create`.
-    Abandon { dir: InodeId },
+    Abandon {
+        dir: InodeId,
+    },
     /// Lock the old name.
     LockSource,
     /// Lock the new name, guessing the kind of its inode.
-    LockTarget { guess: InodeKind },
+    LockTarget {
+        guess: InodeKind,
+    },
     /// Bar a directory from new entries, before it is removed or replaced. `leaving` is true if
     /// committed transactions were about to remove names from it.
-    Detach { dir: InodeId, leaving: bool },
+    Detach {
+        dir: InodeId,
+        leaving: bool,
+    },
     // After the commit point:
     /// Make the target's name refer to the inode.
-    SetTarget { inode: InodeId },
+    SetTarget {
+        inode: InodeId,
+    },
     /// Tell a directory its new parent.
-    SettleMoved { dir: InodeId },
+    SettleMoved {
+        dir: InodeId,
+    },
     /// Turn a directory into an old version.
-    SettleRemoved { dir: InodeId },
+    SettleRemoved {
+        dir: InodeId,
+    },
     /// Remove the source's name. Its inode has moved.
     ReleaseMoved,
     /// Remove the source's name. Its inode is deleted.
     ReleaseDeleted,
     // Rollback:
     /// Undo `Detach`.
-    Reattach { dir: InodeId },
+    Reattach {
+        dir: InodeId,
+    },
     /// Undo `LockTarget`.
     KeepTarget,
     /// Undo `LockSource`.
@@ -78,25 +94,39 @@ pub(crate) enum TransactionStep {
 
     // Undelete of a directory:
     /// Protect it from collection.
-    Revive { dir: InodeId },
+    Revive {
+        dir: InodeId,
+    },
     /// Lock its new name, if its old version is there.
     LockVersion,
     /// After the commit point: set the name and remove the old version.
-    RestoreName { dir: InodeId },
+    RestoreName {
+        dir: InodeId,
+    },
     /// Undo `Revive`.
-    Rebury { dir: InodeId },
+    Rebury {
+        dir: InodeId,
+    },
 
     // Exchange, after the commit point:
     /// Tell the former target directory its new parent.
-    SettleBack { dir: InodeId },
+    SettleBack {
+        dir: InodeId,
+    },
     /// Make the source's name refer to the former target.
-    SetSource { inode: InodeId },
+    SetSource {
+        inode: InodeId,
+    },
 
     // Another name for a file:
     /// Keep the file until the new name refers to it. This is the commit point.
-    AddReference { file: InodeId },
+    AddReference {
+        file: InodeId,
+    },
     /// Make the target's name refer to the file.
-    SetLink { file: InodeId },
+    SetLink {
+        file: InodeId,
+    },
     /// Unlock the source's name. Its file has other names now.
     KeepLinked,
 
@@ -106,10 +136,14 @@ pub(crate) enum TransactionStep {
     /// Check, adopt or give up the draft. The adoption is the commit point.
     SettleDraft(AbandonedStep),
     /// Add the old version, and unlock the name.
-    EnterDraft { successor: Option<InodeId> },
+    EnterDraft {
+        successor: Option<InodeId>,
+    },
     // Before a directory moves:
     /// Ask the shard of a directory for its ancestors.
-    Trace { dir: InodeId },
+    Trace {
+        dir: InodeId,
+    },
 }
 
 /// What a transaction does after a reply.
@@ -117,7 +151,6 @@ pub(crate) enum TransactionStep {
 pub(crate) enum NextAction {
     /// Take this step. After `Locked` it may be the same one, with a new serial.
     To(TransactionStep),
-    /// End the transaction.
     Finish(TransactionOutcome),
 }
 
@@ -240,7 +273,6 @@ pub(crate) fn lock_order(entry: &EntryName) -> (InodeId, NameHash, &[u8]) {
     (entry.dir, hash, entry.name.as_bytes())
 }
 
-/// The parameters of a rename.
 #[derive(Clone, Copy)]
 pub(crate) struct RenameRequest<'a> {
     pub source: &'a EntryName,

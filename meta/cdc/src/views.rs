@@ -15,9 +15,7 @@ pub struct StuckTransaction {
     pub transaction: TransactionId,
     /// Steady time of the refusal.
     pub time: Time,
-    /// The record of the transaction, as text.
     pub record: String,
-    /// The shard's refusal.
     pub refusal: Refusal,
 }
 

@@ -97,7 +97,6 @@ impl Join {
         Ok(())
     }
 
-    /// Adds a page of the coordinator.
     pub fn add_cdc(&mut self, page: CdcFsckPage) -> io::Result<()> {
         self.findings.extend(page.findings);
         for running in page.running {

@@ -6,7 +6,6 @@
 use eggs_proto::fsck::{Claim, FixStep, ForeignName, NameEnd, OwnerKey, ShardFix};
 use eggs_proto::{InodeId, Time};
 
-/// The fix that ends a name.
 pub(crate) fn end_name(claim: &Claim, end: NameEnd) -> FixStep {
     FixStep::Shard(ShardFix::EndName {
         owner: claim.owner.clone(),

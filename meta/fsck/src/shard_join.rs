@@ -30,7 +30,6 @@ impl ShardJoin {
         }
     }
 
-    /// Adds a page.
     pub fn add_page(&mut self, page: FsckPage) -> io::Result<()> {
         self.locks.extend(page.locks);
         for claim in page.claims {

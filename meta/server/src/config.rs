@@ -17,16 +17,13 @@ pub enum InitialMembership {
     Joiner,
 }
 
-/// The configuration of a server.
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
     /// Most connections of clients; `None` for a default from the memory.
     pub connections_max: Option<std::num::NonZeroUsize>,
     /// The number of the server among those of its role.
     pub id: u32,
-    /// The directory for all its data.
     pub dir: PathBuf,
-    /// The address for requests.
     pub listen: SocketAddr,
     /// The servers of its role with their addresses, itself included.
     pub peers: BTreeMap<u32, HostAddress>,
@@ -37,7 +34,6 @@ pub struct ServerConfig {
     pub rebuild_empty_after: Option<Duration>,
     /// The addresses of the registry, by number.
     pub registry: Vec<HostAddress>,
-    /// The credentials of a server.
     pub credentials: Credentials,
     /// The address for metrics and health, if any.
     pub http: Option<SocketAddr>,

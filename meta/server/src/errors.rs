@@ -15,7 +15,6 @@ pub(crate) fn log_bad_peer<T>(peer: &Peer, answer: &CallResult<T>) {
     }
 }
 
-/// Encodes a reply.
 pub(crate) fn encode_reply<T: Serialize>(answer: &CallResult<T>) -> Reply {
     Reply {
         body: Bytes::from(encode(answer)),
@@ -23,7 +22,6 @@ pub(crate) fn encode_reply<T: Serialize>(answer: &CallResult<T>) -> Reply {
     }
 }
 
-/// The label of a result in the metrics.
 pub(crate) fn outcome_label<T>(answer: &CallResult<T>) -> &'static str {
     match answer {
         Ok(_) => "ok",

@@ -59,7 +59,6 @@ pub struct RunningServer {
 }
 
 impl RunningServer {
-    /// The address for requests.
     pub const fn local_addr(&self) -> SocketAddr {
         self.address
     }

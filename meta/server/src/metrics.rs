@@ -3,11 +3,8 @@
 use eggs_obs::metric_table;
 
 metric_table! {
-    /// Metrics of both servers.
     pub struct NodeMetrics {
-        /// Groups that this server leads.
         pub led: Gauge = "eggs_meta_led_groups", "Groups that this process leads";
-        /// Groups without a leader.
         pub leaderless: Gauge = "eggs_meta_leaderless_groups", "Groups that have no known leader";
     }
 }
@@ -16,15 +13,10 @@ metric_table! {
     /// Metrics of `eggsshard`.
     pub struct ShardMetrics {
         pub queries: CounterBy = "eggs_shard_queries_total", "Queries by outcome";
-        /// Changes.
         pub changes: CounterBy = "eggs_shard_changes_total", "Changes by outcome";
-        /// Requests of clients.
         pub client_requests: CounterBy = "eggs_shard_client_requests_total", "Requests of clients by kind";
-        /// Requests of servers.
         pub server_requests: CounterBy = "eggs_shard_server_requests_total", "Requests of servers by kind";
-        /// Time of queries.
         pub query_seconds: Histogram = "eggs_shard_query_seconds", "Time to answer a query";
-        /// Time of changes.
         pub change_seconds: Histogram = "eggs_shard_change_seconds", "Time to answer a change";
     }
 }
@@ -33,15 +25,11 @@ metric_table! {
     /// Metrics of `eggscdc`.
     pub struct CdcMetrics {
         pub requests: CounterBy = "eggs_cdc_requests_total", "Requests by outcome";
-        /// Running transactions.
         pub running: Gauge = "eggs_cdc_running_transactions", "Transactions driven by this process";
-        /// Steps sent.
         pub steps: CounterBy = "eggs_cdc_steps_total", "Steps answered by shards, by outcome";
         /// Steps that met a locked name.
         pub locked: Counter = "eggs_cdc_locked_steps_total", "Steps that have to wait for a locked name";
-        /// Time of steps.
         pub step_seconds: Histogram = "eggs_cdc_step_seconds", "Time until a shard has answered a step";
-        /// Time of requests.
         pub request_seconds: Histogram = "eggs_cdc_request_seconds", "Time to answer a request";
     }
 }

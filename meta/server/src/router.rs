@@ -21,10 +21,8 @@ use crate::errors;
 
 /// The service of a server, besides Raft.
 pub(crate) trait MessageService: Send + Sync + 'static {
-    /// The kind of messages that it handles.
     const KIND: MessageKind;
 
-    /// Handles one message.
     fn serve_message(
         &self,
         node: &Arc<Node>,
@@ -35,7 +33,6 @@ pub(crate) trait MessageService: Send + Sync + 'static {
     /// Knows which restricted clients may connect, and their limits.
     fn cluster(&self) -> &ClusterClient;
 
-    /// The audit log of the process.
     fn audit_log(&self) -> &AuditLog;
 
     /// Handles the requests for a cut that concern this service, and passes all others to the node.

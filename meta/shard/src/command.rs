@@ -10,11 +10,9 @@ use serde::{Deserialize, Serialize};
 /// A change and what the leader decided about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardCommand {
-    /// The change, as requested.
     pub change: ShardChange,
     /// The role of the sender. Some changes are for servers only.
     pub origin: PeerRole,
-    /// The leader's decisions.
     pub decision: LeaderDecision,
 }
 
@@ -56,11 +54,9 @@ pub enum LeaderDecision {
     /// The leader refuses the change. The refusal goes through the log, so that a retry of an
     /// accepted change still gets the first reply.
     Refused(Refusal),
-    /// A fresh cookie.
     Cookie(Cookie),
     /// Disks for a new extent.
     Placed(ChosenDisks),
-    /// Disks for replacement blocks.
     Replaced(ReplacementDisks),
     /// The checked proofs, one per block of the extent. Empty if the leader knew no such extent.
     Proved(Vec<CheckedProof>),
@@ -70,7 +66,6 @@ pub enum LeaderDecision {
     Started(FirstDisks),
     /// [`LeaderDecision::Proved`] for several extents, in the order of the request.
     ProvedAll(Vec<Vec<CheckedProof>>),
-    /// Decisions for the repair of blocks.
     Repair(RepairDisks),
     /// One decision for each change of a batch.
     Each(Vec<LeaderDecision>),
@@ -138,7 +133,6 @@ pub struct ChosenDisks {
     pub certified: Option<Vec<CheckedProof>>,
 }
 
-/// The disks for replacement blocks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplacementDisks {
     /// The blocks of the extent when the leader chose. If they differ on apply, the change is
@@ -159,7 +153,6 @@ pub struct FirstDisks {
     pub disks: Vec<Option<DiskId>>,
 }
 
-/// The disks for the repair of blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RepairDisks {
     /// A fresh cookie for the transient file that holds the new blocks.

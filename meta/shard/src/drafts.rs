@@ -12,9 +12,7 @@ use crate::state::StateReader;
 pub enum DraftSubject {
     /// A name in a directory, and the file of this shard that it refers to.
     Name(InodeId, Name),
-    /// All names of a directory.
     Directory(InodeId),
-    /// A file.
     File(InodeId),
     /// The delegation of a directory. Its holder counts as the owner of a draft.
     Delegation(InodeId),

@@ -43,13 +43,9 @@ use eggs_proto::{BlockId, DiskId, InodeId, Name, NameHash, ReferenceId, Time, Xa
 
 /// Counters of the whole shard.
 pub const COUNTERS: Table = Table(16);
-/// Inodes.
 pub const INODES: Table = Table(17);
-/// Current dentries.
 pub const DENTRIES: Table = Table(18);
-/// Old versions.
 pub const VERSIONS: Table = Table(19);
-/// Extents.
 pub const EXTENTS: Table = Table(20);
 /// Index of transient files by deadline.
 pub const TRANSIENTS: Table = Table(21);
@@ -57,7 +53,6 @@ pub const TRANSIENTS: Table = Table(21);
 pub const GARBAGE: Table = Table(22);
 /// Index of files by disk.
 pub const DISK_FILES: Table = Table(23);
-/// Extended attributes.
 pub const XATTRS: Table = Table(24);
 /// Sums of directory trees.
 pub const TREES: Table = Table(25);
@@ -73,7 +68,6 @@ pub const SHARERS: Table = Table(29);
 pub const REFERENCES: Table = Table(30);
 /// References of this shard that must be reported, because their names were removed or restored.
 pub const REFERENCES_DIRTY: Table = Table(31);
-/// Advisory locks.
 pub const LOCKS: Table = Table(32);
 /// Index of drafts by their directory, and by the file that they replace.
 pub const DRAFTS: Table = Table(33);
@@ -81,11 +75,9 @@ pub const DRAFTS: Table = Table(33);
 pub const FORWARDS: Table = Table(34);
 /// Index of dentries and old versions in the order of their names.
 pub const NAMES: Table = Table(35);
-/// Delegations of directories.
 pub const DELEGATIONS: Table = Table(36);
 /// The directories whose old versions have changed last.
 pub const JOURNAL: Table = Table(37);
-/// Snapshots of trees.
 pub const SNAPSHOTS: Table = Table(38);
 
 /// Written only by the tests of upgrades.
@@ -152,7 +144,6 @@ pub fn dentry_position(dir: InodeId, hash: NameHash) -> Vec<u8> {
     encode_pair(dir.get(), hash.0).to_vec()
 }
 
-/// Key of an old version.
 pub fn version(dir: InodeId, key: &VersionKey) -> Vec<u8> {
     let mut bytes = dentry(dir, key.hash, &key.name);
     bytes.push(0);
@@ -163,7 +154,6 @@ pub fn version(dir: InodeId, key: &VersionKey) -> Vec<u8> {
 /// A part of a directory in [`NAMES`]. A listing of current names reads no rows of old versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameSection {
-    /// The rows of dentries.
     Current = 0,
     /// The rows of old versions.
     Old = 1,
@@ -174,7 +164,6 @@ pub enum NameSection {
 pub enum NameRow {
     /// The dentry of a file or symlink.
     File,
-    /// The dentry of a directory.
     Directory,
     /// The old version of a file or symlink with this time of creation.
     Old(Time),
@@ -196,7 +185,6 @@ pub fn name_position(dir: InodeId, section: NameSection, bound: &[u8]) -> Vec<u8
     [&inode(dir)[..], &[section as u8], bound].concat()
 }
 
-/// Key of an extent.
 pub fn extent(file: InodeId, offset: u64) -> [u8; 16] {
     encode_pair(file.get(), offset)
 }
@@ -206,12 +194,10 @@ pub fn transient(deadline: Time, file: InodeId) -> [u8; 16] {
     encode_pair(deadline.0, file.get())
 }
 
-/// Key of a block in the garbage.
 pub fn garbage(block: BlockId) -> [u8; 8] {
     block.0.to_be_bytes()
 }
 
-/// Key of a forward.
 pub fn forward(number: BlockId) -> [u8; 8] {
     number.0.to_be_bytes()
 }
@@ -238,7 +224,6 @@ pub const fn lock_bucket(bucket: u16) -> [u8; 2] {
     bucket.to_be_bytes()
 }
 
-/// Key of a slot of the journal.
 pub const fn journal_slot(slot: u16) -> [u8; 2] {
     slot.to_be_bytes()
 }

@@ -16,7 +16,6 @@ use crate::{ShardCommand, restore};
 /// `Result<ShardReply, Refusal>`.
 #[derive(Clone, Copy, Debug)]
 pub struct ShardMachine {
-    /// The number of the shard.
     pub shard: ShardId,
 }
 

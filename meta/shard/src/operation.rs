@@ -82,7 +82,6 @@ macro_rules! dispatch {
 
 shard_changes!(dispatch);
 
-/// Applies one command.
 pub(crate) fn apply_command(state: &mut ShardState<'_>, command: ShardCommand) -> OpReply {
     check_origin(&command.change, command.origin)?;
     state.caller = command.origin;

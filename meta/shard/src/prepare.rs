@@ -33,9 +33,7 @@ const RUN_BYTES: u64 = 64 << 20;
 
 /// What the leader knows besides the state.
 pub struct PrepareContext<'a> {
-    /// The cluster map with all disks.
     pub map: &'a ClusterMap,
-    /// Returns the key of a disk, if known.
     pub keys: &'a dyn Fn(DiskId) -> Option<DiskKey>,
     /// The largest free space of any disk in the map.
     pub most_free: MostFree,
@@ -43,7 +41,6 @@ pub struct PrepareContext<'a> {
     pub weights: &'a DiskWeights,
     /// Fresh random bytes, never used for another change.
     pub entropy: [u8; 32],
-    /// The role of the sender.
     pub origin: PeerRole,
     /// The date of the cluster.
     pub now: Time,
@@ -78,7 +75,6 @@ pub fn prepare_command(
 }
 
 impl PrepareContext<'_> {
-    /// A fresh cookie.
     pub(crate) fn new_cookie(&self) -> Cookie {
         let [a, b, c, d, e, f, g, h, ..] = self.entropy;
         Cookie(u64::from_le_bytes([a, b, c, d, e, f, g, h]))

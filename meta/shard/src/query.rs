@@ -13,7 +13,6 @@ use crate::state::StateReader;
 pub struct QueryContext<'a> {
     /// Returns the key of a disk, for erase capabilities.
     pub keys: &'a dyn Fn(DiskId) -> Option<DiskKey>,
-    /// The role of the sender.
     pub origin: PeerRole,
     /// The steady time of the replica that answers. Deadlines pass while no change is applied.
     pub now: Time,

@@ -194,7 +194,6 @@ impl StateReader<'_> {
         Ok((terms.place.dir, bytes, replaced.transpose()?))
     }
 
-    /// The bytes of a transient file with its last content.
     fn completed_bytes(self, file: InodeId, last: &LastContent) -> Result<u128, Fault> {
         let added = match last {
             LastContent::Inline(bytes) => bytes.len() as u128,

@@ -40,7 +40,6 @@ impl PlacementRandom {
         })
     }
 
-    /// Shuffles a list.
     pub(crate) fn shuffle<T>(&mut self, list: &mut [T]) {
         for end in (1..list.len()).rev() {
             let other = self.below(end as u128 + 1) as usize;

@@ -52,7 +52,6 @@ pub(crate) fn is_empty(store: &dyn StoreRead) -> Result<bool, Fault> {
     Ok(!are_root.contains(&false))
 }
 
-/// Restores one row.
 pub(crate) fn restore_row(
     now: Time,
     row: RestoredRow<'_>,

@@ -13,7 +13,6 @@ use crate::answer::ApiError;
 use crate::paths;
 use crate::session::DashboardSession;
 
-/// Entries of one answer.
 const ENTRIES_MAX: u32 = 1000;
 /// Old versions to look through for one answer.
 const VERSIONS_MAX: usize = 4096;

@@ -59,7 +59,6 @@ pub(crate) struct BlockPlacement {
 struct HoldingDisk {
     #[serde(flatten)]
     location: DiskLocation,
-    /// Blocks of this file.
     blocks: usize,
 }
 

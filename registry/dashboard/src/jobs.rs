@@ -58,7 +58,6 @@ impl JobList {
 }
 
 impl BackgroundJob {
-    /// Counts one step.
     pub(crate) fn count_step(&self, outcome: Result<(), String>) {
         let mut job = self.0.lock();
         if let Err(error) = outcome {

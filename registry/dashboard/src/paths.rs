@@ -16,7 +16,6 @@ pub(crate) struct PathQuery {
     pub(crate) path: String,
 }
 
-/// Decodes and resolves the path of a directory.
 pub(crate) async fn resolve_directory(client: &Client, path: &str) -> Result<InodeId, ApiError> {
     require_directory(client.resolve(decode(path)?, FollowLast::Yes).await?.inode)
 }
@@ -41,7 +40,6 @@ pub(crate) fn encode(name: &Name) -> String {
     eggs_admin::format::encode_path(name.as_bytes())
 }
 
-/// A name for people.
 pub(crate) fn show_name(name: &[u8]) -> String {
     String::from_utf8_lossy(name).into_owned()
 }

@@ -172,7 +172,6 @@ pub(crate) async fn show_session(
     Ok(DashboardSession::from_headers(&headers, &dashboard)?.to_json())
 }
 
-/// The body of a sign-in.
 #[derive(Deserialize)]
 pub(crate) struct SignIn {
     code: String,
@@ -233,7 +232,6 @@ async fn wait_until_applied(
     applied.map_err(|_| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message))
 }
 
-/// Ends the session of a request, if it has one.
 async fn end_session(dashboard: &Arc<DashboardApi>, headers: &HeaderMap) -> Result<(), ApiError> {
     let Some(token) = session_cookie(headers).map(TokenHash::of_token) else {
         return Ok(());

@@ -38,7 +38,6 @@ pub(crate) enum UnknownProcess {
     Accept,
 }
 
-/// How the dashboard is protected.
 #[derive(Clone, Debug)]
 pub enum DashboardMode {
     /// HTTPS with a certificate that the process makes, and keeps in its directory.
@@ -49,7 +48,6 @@ pub enum DashboardMode {
     Open,
 }
 
-/// Configuration of one replica.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Most connections of clients; `None` for a default from the memory.
@@ -71,9 +69,7 @@ pub struct Config {
     /// Time after which an empty directory counts as lost, if another one has acted as this
     /// process. `None` leaves the decision to the operator.
     pub rebuild_empty_after: Option<Duration>,
-    /// Credentials of a server.
     pub credentials: Credentials,
-    /// Name of the cluster, for display.
     pub cluster_name: String,
     /// Silence after which a disk or process is stale, in milliseconds of observed time.
     pub stale_ms: u64,
@@ -83,7 +79,6 @@ pub struct Config {
     pub judge_every: Duration,
     /// When a disk counts as slow.
     pub slow: SlowRules,
-    /// Raft timeouts.
     pub timing: Timing,
 }
 

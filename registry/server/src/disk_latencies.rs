@@ -16,7 +16,6 @@ const DISKS_MAX: usize = 16_000;
 pub(crate) struct PendingLatencies(Mutex<BTreeMap<NodeId, Vec<DiskLatencies>>>);
 
 impl PendingLatencies {
-    /// Stores the report of a registered process.
     pub(crate) fn store_report(&self, node: NodeId, disks: Vec<DiskLatencies>) {
         self.0.lock().insert(node, disks);
     }

@@ -14,7 +14,6 @@ pub enum RunError {
         "--id {id} is not among --peers ({peers}); every process has to be named there, this one included"
     )]
     NotAPeer {
-        /// The number of this process.
         id: u32,
         /// The processes in `--peers`.
         peers: String,
@@ -22,10 +21,8 @@ pub enum RunError {
     /// A port is not available.
     #[error("cannot listen on {address} ({option}): {}", advice_for(.cause))]
     Listen {
-        /// The option with the address.
         option: &'static str,
         address: SocketAddr,
-        /// The error of the system.
         cause: io::Error,
     },
     /// The replica does not start, or another data directory acts as this process.

@@ -29,7 +29,6 @@ use futures::future::join_all;
 use crate::Config;
 use crate::config::Beginning;
 
-/// Timeout of a question to one process.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout of a claim at the registry.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);

@@ -18,7 +18,6 @@ pub(crate) fn is_forwarded(peer: &Peer) -> bool {
     peer.program == PROGRAM && peer.subject().process_role() == Some(ProcessRole::Registry)
 }
 
-/// Forwards requests to the leader.
 pub(crate) struct LeaderForwarder {
     rpc: Client,
     members: BTreeMap<NodeId, HostAddress>,

@@ -10,10 +10,8 @@ use crate::replica::Replica;
 
 /// Delay after a change, to batch it with further ones.
 const BATCH_DELAY: Duration = Duration::from_millis(100);
-/// Timeout of a proposal.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// This leader's last observation.
 #[derive(Clone, Copy)]
 struct LastObservation {
     term: u64,

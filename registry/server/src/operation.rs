@@ -57,7 +57,6 @@ pub(crate) enum Caller<T> {
     Anyone,
     /// Every process, and holders of a client secret.
     Unrestricted,
-    /// Holders of a client secret.
     ClientSecret,
     /// Holders of a client secret, and every process with this role.
     ClientSecretOr(ProcessRole),
@@ -65,7 +64,6 @@ pub(crate) enum Caller<T> {
     RestrictedClient,
     /// Holders of a client secret, and identities that have this directory as a read-only root.
     ReaderOf(InodeId),
-    /// Every process with one of these roles.
     Role(&'static [ProcessRole]),
     /// The process that the request names, if it has one of these roles.
     Itself(&'static [ProcessRole], fn(&T) -> NodeId),

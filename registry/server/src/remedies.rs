@@ -150,7 +150,6 @@ fn is_paused(dir: &Path, process: NodeId) -> bool {
     read_state() == Some('T')
 }
 
-/// A path as a word of the shell.
 fn shell_quote(path: &str) -> String {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-+@:".contains(letter);
     if path.chars().all(plain) {

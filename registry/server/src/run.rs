@@ -51,7 +51,6 @@ pub fn run(config: Config, shutdown: CancellationToken) -> Running {
     Box::pin(async move { start(config).await?.run(shutdown).await })
 }
 
-/// The future of a running replica.
 pub type Running = Pin<Box<dyn Future<Output = Result<(), RunError>>>>;
 
 /// Binds the ports and checks the directory. The caller runs the result with [`Registry::run`].
@@ -115,7 +114,6 @@ pub async fn start(mut config: Config) -> Result<Registry, RunError> {
 }
 
 impl Registry {
-    /// The address of HTTP.
     pub fn http_address(&self) -> SocketAddr {
         self.http.local_addr()
     }
@@ -274,7 +272,6 @@ async fn serve_replica(
     outcome
 }
 
-/// Runs a task until the process stops.
 async fn run_until_stopped(stop: CancellationToken, task: impl Future<Output = ()>) {
     stop.run_until_cancelled(task).await;
 }

@@ -116,7 +116,6 @@ pub(crate) struct HistoryJson {
     series: BTreeMap<&'static str, Vec<Option<f32>>>,
 }
 
-/// The history of this process.
 pub(crate) struct SampleHistory {
     file: PathBuf,
     /// The points of each [`HistoryRange`].
@@ -194,7 +193,6 @@ impl SampleHistory {
         Arc::new(Self { file, kept })
     }
 
-    /// Returns the points of one range.
     pub(crate) fn to_json(&self, range: HistoryRange) -> HistoryJson {
         let (step_ms, points_max) = range.shape();
         let kept = self.kept.lock();

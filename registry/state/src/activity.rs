@@ -24,9 +24,7 @@ const AGE_MS_MAX: u64 = 60_000;
 pub struct ClusterActivity {
     /// The sum of all processes.
     pub traffic: Traffic,
-    /// Metadata queries of clients.
     pub queries: Latency,
-    /// Metadata changes of clients.
     pub changes: Latency,
     /// The processes that were not idle, in order of their names.
     pub processes: Vec<(NodeId, Traffic)>,
@@ -97,7 +95,6 @@ impl ClusterActivity {
         Ok(recent.map(|record| record.activity))
     }
 
-    /// The traffic of one process.
     pub fn of_process(&self, node: NodeId) -> Traffic {
         let at = self.processes.binary_search_by_key(&node, |(of, _)| *of);
         let found = at.ok().and_then(|at| self.processes.get(at));

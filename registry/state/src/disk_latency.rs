@@ -77,7 +77,6 @@ pub struct DiskLatency {
     pub pardoned_until_ms: u64,
     /// How often the disk was found slow.
     pub relapses: u8,
-    /// The disk is slow.
     pub found_slow: bool,
     /// The disk takes no writes because it is slow.
     pub set_aside: bool,
@@ -87,7 +86,6 @@ impl Stored for DiskLatency {
     const WHAT: &'static str = "registry_latencies";
 }
 
-/// The verdict on one report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LatencyVerdict {
     Bad,
@@ -95,7 +93,6 @@ pub(crate) enum LatencyVerdict {
 }
 
 impl DiskLatency {
-    /// Stores a report.
     pub(crate) fn store_report(&mut self, reported: &DiskLatencies, observed_ms: u64) {
         self.reads = reported.reads;
         self.writes = reported.writes;
@@ -200,7 +197,6 @@ impl<'a> PeerLatencies<'a> {
         Self { rules, p95s_us }
     }
 
-    /// Compares a disk with its peers.
     pub(crate) fn verdict_for(&self, record: &DiskRecord) -> LatencyVerdict {
         let latency = &record.condition.latency;
         let is_bad = KINDS.into_iter().any(|kind| {

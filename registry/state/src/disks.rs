@@ -13,7 +13,6 @@ use crate::disk_latency::DiskLatency;
 use crate::record::{DiskRecord, NodeRecord};
 use crate::tables::{self, DISKS, LATENCIES, NODES};
 
-/// Reads one disk.
 pub(crate) fn get(store: &dyn StoreRead, disk_id: DiskId) -> Result<Option<DiskRecord>, Fault> {
     let Some(mut record) = tables::get::<_, DiskRecord>(store, DISKS, disk_id)? else {
         return Ok(None);
@@ -26,7 +25,6 @@ pub(crate) fn get(store: &dyn StoreRead, disk_id: DiskId) -> Result<Option<DiskR
     Ok(Some(record))
 }
 
-/// Reads all disks.
 pub(crate) fn list(store: &dyn StoreRead) -> Result<BTreeMap<DiskId, DiskRecord>, Fault> {
     let listed: Vec<(DiskId, DiskRecord)> = tables::list(store, DISKS)?;
     let mut records: BTreeMap<_, _> = listed.into_iter().collect();
@@ -64,7 +62,6 @@ pub(crate) fn put(store: &mut dyn Store, disk_id: DiskId, record: &DiskRecord) {
     tables::put(store, DISKS, disk_id, record);
 }
 
-/// Writes the latencies of a disk.
 pub(crate) fn put_latency(store: &mut dyn Store, disk_id: DiskId, latency: &DiskLatency) {
     tables::put(store, LATENCIES, disk_id, latency);
 }

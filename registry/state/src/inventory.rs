@@ -13,7 +13,6 @@ use crate::tables::{self, DEVICES, HOSTS};
 /// Where a process runs, and since when.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostRecord {
-    /// The name of the host.
     pub host: String,
     /// The random number that the process drew when it started.
     pub run: u64,
@@ -25,7 +24,6 @@ impl Stored for HostRecord {
     const WHAT: &'static str = "registry_hosts";
 }
 
-/// The hardware of a disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DeviceRecord(pub DiskDevice);
 

@@ -17,15 +17,12 @@ pub const SCHEME_AGAIN_MS: u64 = 3600 * 1000;
 const _: () = assert!(SCHEME_AGAIN_MS * 2 < SCHEME_KEPT_MS);
 /// A backup is overdue after this time, in milliseconds. One nightly backup may fail.
 pub const BACKUP_AGE_MS_MAX: u64 = 50 * 3600 * 1000;
-/// Most processes.
 pub const NODES_MAX: u32 = 100_000;
 /// Most disks: a million in use, and as many that were replaced.
 pub const DISKS_MAX: u32 = 2_000_000;
-/// Most disks of one process.
 pub const DISKS_PER_NODE_MAX: usize = 256;
 /// Number of groups: the shards, the CDC and the registry.
 pub const GROUPS_MAX: usize = eggs_proto::SHARD_COUNT + 2;
-/// Most replicas of a group.
 pub const REPLICAS_MAX: usize = 9;
 /// Longest address, in bytes: an IPv6 address with scope and port.
 pub const ADDRESS_BYTES_MAX: usize = 64;

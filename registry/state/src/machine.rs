@@ -12,7 +12,6 @@ use crate::{RegistryCommand, ops};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RegistryMachine;
 
-/// The result of a command.
 pub type RegistryOutcome = CallResult<RegistryReply>;
 
 impl StateMachine for RegistryMachine {

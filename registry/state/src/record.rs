@@ -27,9 +27,7 @@ pub(crate) struct ClusterRecord {
     pub term: u64,
     /// Silence after which a process or disk is stale, in milliseconds.
     pub stale_ms: u64,
-    /// Number of processes.
     pub nodes: u32,
-    /// Number of disks.
     pub disks: u32,
     /// Version of the fill levels of disks.
     pub fill_epoch: Epoch,
@@ -58,7 +56,6 @@ impl ClusterRecord {
     }
 }
 
-/// A registered process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeRecord {
     pub address: String,
@@ -87,7 +84,6 @@ impl NodeRecord {
     }
 }
 
-/// A registered disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DiskRecord {
     pub node: NodeId,
@@ -131,7 +127,6 @@ pub(crate) struct GroupRecord {
     pub leader: Option<NodeId>,
 }
 
-/// The key of one disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyRecord(pub DiskKey);
 
@@ -178,7 +173,6 @@ impl Stored for SchemeRecord {
 /// Where a process serves its metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MetricsRecord {
-    /// IP address and port.
     pub address: String,
 }
 
@@ -186,7 +180,6 @@ impl Stored for MetricsRecord {
     const WHAT: &'static str = "registry_metrics";
 }
 
-/// The quota of a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct QuotaRecord {
     pub limits: QuotaLimits,
@@ -206,7 +199,6 @@ impl Stored for ProgramRecord {
     const WHAT: &'static str = "registry_programs";
 }
 
-/// The level of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LevelRecord {
     pub level: FeatureLevel,
@@ -218,7 +210,6 @@ impl Stored for LevelRecord {
     const WHAT: &'static str = "registry_level";
 }
 
-/// An identity of restricted clients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClientIdentityRecord {
     pub issued: IssuedIdentity,

@@ -7,7 +7,6 @@ use eggs_proto::{DiskId, FailureDomainId, StorageClass};
 use crate::record::DiskRecord;
 use crate::schemes::{ClassNeeds, domains_spared};
 
-/// The disks of one class in one failure domain.
 type ClassDomain = (StorageClass, FailureDomainId);
 
 /// Decides which disks with errors are fenced and which slow disks are set aside. Returns the disks

@@ -39,7 +39,6 @@ pub(crate) fn read_demands(store: &dyn StoreRead) -> Result<ClassNeeds, Fault> {
     Ok(needs_of(&used))
 }
 
-/// What these schemes need.
 pub(crate) fn needs_of(used: &BTreeSet<SchemeInUse>) -> ClassNeeds {
     let built_in = built_in();
     let used = if used.is_empty() { &built_in } else { used };
@@ -66,7 +65,6 @@ fn larger_scheme(a: Scheme, b: Scheme, blocks: impl Fn(Scheme) -> usize) -> Sche
     }
 }
 
-/// The schemes of the built-in policies.
 fn built_in() -> BTreeSet<SchemeInUse> {
     let policies = PolicySet::default();
     let plans = policies

@@ -15,7 +15,6 @@ macro_rules! declare_tables {
     ($($(#[$doc:meta])* $table:ident = $number:literal, $name:literal;)*) => {
         $($(#[$doc])* pub(crate) const $table: Table = Table($number);)*
 
-        /// The tables of the registry.
         pub const TABLES: [TableSpec; [$($number),*].len()] =
             [$(TableSpec { table: $table, name: $name }),*];
     };
@@ -102,7 +101,6 @@ declare_tables! {
     JOBS = 65, "registry_jobs";
 }
 
-/// An id that is the key of a table.
 pub(crate) trait TableKey: Copy {
     /// Encodes the id; the order of bytes is the order of ids.
     fn bytes(self) -> Vec<u8>;
@@ -192,12 +190,10 @@ pub(crate) fn get<K: TableKey, V: Stored>(
     value.map(|bytes| from_bytes(&bytes)).transpose()
 }
 
-/// Writes a value.
 pub(crate) fn put<K: TableKey, V: Stored>(store: &mut dyn Store, table: Table, key: K, value: &V) {
     store.put(table, &key.bytes(), &to_bytes(value));
 }
 
-/// Removes a value.
 pub(crate) fn remove<K: TableKey>(store: &mut dyn Store, table: Table, key: K) {
     store.delete(table, &key.bytes());
 }

@@ -15,7 +15,6 @@ pub struct ClassTotals {
     pub available_bytes: u64,
     /// Bytes of blocks.
     pub used_bytes: u64,
-    /// Number of blocks.
     pub blocks: u64,
     /// Number of disks, without decommissioned ones.
     pub disks: usize,
@@ -68,7 +67,6 @@ impl ClusterTotals {
         totals
     }
 
-    /// Bytes of all disks.
     pub fn capacity_bytes(&self) -> u64 {
         self.sum_classes(|class| class.capacity_bytes)
     }
@@ -78,12 +76,10 @@ impl ClusterTotals {
         self.sum_classes(|class| class.available_bytes)
     }
 
-    /// Bytes of blocks.
     pub fn used_bytes(&self) -> u64 {
         self.sum_classes(|class| class.used_bytes)
     }
 
-    /// Number of blocks.
     pub fn blocks(&self) -> u64 {
         self.sum_classes(|class| class.blocks)
     }

@@ -19,7 +19,6 @@ pub(crate) trait ApplyRequest: TypedRequest {
 pub(crate) enum CommandError {
     /// A deterministic "no" that every replica gives.
     Refusal(Refusal),
-    /// This replica is broken.
     Fault(Fault),
 }
 

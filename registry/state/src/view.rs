@@ -69,7 +69,6 @@ pub struct ClusterView {
 }
 
 impl ClusterView {
-    /// Reads the whole state.
     pub fn read(store: &dyn StoreRead) -> Result<Self, Fault> {
         let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
         let mut view = Self::default();
@@ -261,7 +260,6 @@ pub fn client_identity(store: &dyn StoreRead, name: &str) -> Result<Option<Issue
     Ok(known_identity(store, name)?.map(|known| known.issued))
 }
 
-/// The address of a registered process.
 pub fn address_of(store: &dyn StoreRead, node: NodeId) -> Result<Option<String>, Fault> {
     let known: Option<NodeRecord> = tables::get(store, NODES, node)?;
     Ok(known.map(|record| record.address))

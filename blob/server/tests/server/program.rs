@@ -55,7 +55,6 @@ pub fn start(command: Command) -> Running {
     start_at(command, 0)
 }
 
-/// The same, on a port.
 pub fn start_at(mut command: Command, port: u16) -> Running {
     command.arg(format!("--listen=127.0.0.1:{port}"));
     let mut running = Running(command.stderr(Stdio::piped()).spawn().unwrap());

@@ -155,7 +155,6 @@ impl Fixture {
         }
     }
 
-    /// Where a disk is.
     pub fn path(&self, disk: usize) -> &Path {
         self.dirs[disk].path()
     }

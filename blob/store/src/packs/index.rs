@@ -19,14 +19,12 @@ pub(crate) struct PackIndex {
     pub(super) files: Mutex<PackFiles>,
 }
 
-/// The packs of a disk.
 #[derive(Debug, Default)]
 pub(super) struct PackFiles {
     /// Entries in use, or being written, by pack.
     pub used: BTreeMap<u32, u16>,
     /// The pack that takes new blocks.
     pub open: Option<OpenPack>,
-    /// The number of the next pack.
     pub next: u32,
 }
 
@@ -52,7 +50,6 @@ impl PackIndex {
         self.places.read().get(&block).copied()
     }
 
-    /// Number of packed blocks.
     pub fn len(&self) -> usize {
         self.places.read().len()
     }

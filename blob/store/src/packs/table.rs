@@ -17,13 +17,11 @@ use crate::format::{file_bytes, le_u64};
 
 /// Largest block in a pack, in bytes.
 pub(crate) const PACKED_BYTES_MAX: u64 = 64 << 10;
-/// Entries of one pack.
 pub(super) const ENTRIES: usize = 256;
 /// Length of an entry in bytes.
 pub(super) const ENTRY_BYTES: usize = 256;
 /// Length of the table in bytes.
 pub(super) const TABLE_BYTES: usize = ENTRIES * ENTRY_BYTES;
-/// The first page behind the table.
 pub(super) const FIRST_PAGE: u16 = (TABLE_BYTES / PAGE_BYTES) as u16;
 const HEADER_BYTES: usize = 24;
 const PAGES_MAX: u64 = PACKED_BYTES_MAX / PAGE_BYTES as u64;
@@ -38,18 +36,15 @@ const _: () = {
 /// Where a packed block lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PackPlace {
-    /// The number of the pack.
     pub pack: u32,
     /// The position of its entry in the table.
     pub entry: u8,
     /// The first page of its data.
     pub page: u16,
-    /// The number of its pages.
     pub pages: u8,
 }
 
 impl PackPlace {
-    /// Offset of the data in the pack.
     pub const fn data_offset(self) -> u64 {
         self.page as u64 * PAGE_BYTES as u64
     }
@@ -59,7 +54,6 @@ impl PackPlace {
         self.pages as u64 * PAGE_BYTES as u64
     }
 
-    /// Offset of the entry in the pack.
     pub const fn entry_offset(self) -> u64 {
         self.entry as u64 * ENTRY_BYTES as u64
     }
@@ -69,7 +63,6 @@ impl PackPlace {
         self.entry_offset() + HEADER_BYTES as u64
     }
 
-    /// The entry of a block at this place.
     pub(super) fn encode(self, block: BlockId, trailer: &[u8]) -> [u8; ENTRY_BYTES] {
         let mut out = [0; ENTRY_BYTES];
         out[0..8].copy_from_slice(&block.0.to_le_bytes());

@@ -113,7 +113,6 @@ impl RaftGroups {
         self.transfer(from, GroupId(group), to).await
     }
 
-    /// The process that leads the most groups, with these groups.
     pub async fn leads_most(&self) -> Result<(NodeId, Vec<usize>)> {
         let led = self.calm().await?;
         let of = |node: NodeId| led.iter().filter(move |(leader, _)| *leader == node);

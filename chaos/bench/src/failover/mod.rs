@@ -73,7 +73,6 @@ pub fn run(
     })
 }
 
-/// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ProcessEnd {
     Kill,

@@ -9,16 +9,13 @@ use crate::history::{CallAnswer, History, RecordedCall};
 /// Latencies of one kind of call, in milliseconds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct CallLatencies {
-    /// Calls without a fault.
     pub healthy: LatencyQuantiles,
-    /// Calls during a fault.
     pub broken: LatencyQuantiles,
 }
 
 /// Quantiles of answered calls. All zero without calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct LatencyQuantiles {
-    /// Number of calls.
     pub calls: usize,
     /// Median, in milliseconds.
     pub p50_ms: f64,
@@ -42,7 +39,6 @@ impl LatencyQuantiles {
     }
 }
 
-/// Latencies by kind of call.
 pub(super) fn latencies(history: &History) -> BTreeMap<String, CallLatencies> {
     let mut kinds: BTreeMap<&str, (Vec<u64>, Vec<u64>)> = BTreeMap::new();
     for call in history.calls.iter().filter(|call| is_answered(call)) {

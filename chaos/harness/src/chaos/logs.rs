@@ -15,7 +15,6 @@ use super::expected;
 pub struct LoggedError {
     /// Program and message, with digits replaced.
     pub what: String,
-    /// Number of occurrences.
     pub count: usize,
     /// Why the nemesis explains the error, if it does.
     pub expected: Option<&'static str>,

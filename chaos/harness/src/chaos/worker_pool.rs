@@ -84,7 +84,6 @@ impl WorkerPool {
         begun.await.context("a worker panicked")?
     }
 
-    /// Number of workers.
     pub fn count(&self) -> usize {
         self.threads.len()
     }

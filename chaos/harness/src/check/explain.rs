@@ -5,7 +5,6 @@ use crate::history::{CallAnswer, RecordedCall};
 /// Most calls shown in a finding.
 const SHOWN_MAX: usize = 12;
 
-/// One call with its answer.
 fn call(call: &RecordedCall) -> String {
     let operation = serde_json::to_string(&call.operation).unwrap_or_default();
     let answer = match &call.answer {

@@ -7,7 +7,6 @@ use super::verdict::{CheckFinding, HistoryVerdict};
 use super::{element, explain, register, token, tree};
 use crate::history::{CallAnswer, ClientOperation, History, RecordedCall, RefusalKind};
 
-/// Judges a history.
 pub fn judge(history: &History) -> HistoryVerdict {
     let mut verdict = HistoryVerdict::default();
     let mut parts = ObjectEvents::default();

@@ -16,7 +16,6 @@ use std::hash::Hash;
 
 /// Sequential specification of an object.
 pub trait ObjectModel {
-    /// State of the object.
     type State: Clone + Eq + Hash;
     /// An operation with its answer.
     type Action;
@@ -29,10 +28,8 @@ pub trait ObjectModel {
     fn only_reads(&self, action: &Self::Action) -> bool;
 }
 
-/// A call of one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectEvent<A> {
-    /// Time of the call.
     pub called: u64,
     /// Time of the answer. `None` if the outcome is unknown.
     pub answered: Option<u64>,
@@ -43,7 +40,6 @@ pub struct ObjectEvent<A> {
 /// Result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Linearity {
-    /// The history is linearizable.
     Yes,
     /// The history is not linearizable. Holds the calls that blocked the longest orders.
     No {

@@ -5,7 +5,6 @@ use super::linear::ObjectModel;
 /// State: the value of the file, or no file.
 pub(super) struct RegisterModel;
 
-/// Operations on the register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RegisterAction {
     Create(u64),

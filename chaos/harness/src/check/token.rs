@@ -6,7 +6,6 @@ use super::linear::ObjectModel;
 /// State: the directory of the token. `None` before its creation.
 pub(super) struct TokenModel;
 
-/// Operations on the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TokenAction {
     Place(u64),

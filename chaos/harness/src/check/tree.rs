@@ -6,7 +6,6 @@ use super::linear::ObjectModel;
 /// State: the parent of each directory. Empty before the tree exists. Directory 0 is the root.
 pub(super) struct TreeModel;
 
-/// Operations on the tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum TreeAction {
     Plant(Vec<u8>),

@@ -2,12 +2,10 @@
 
 use serde::Serialize;
 
-/// A violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct CheckFinding {
     /// The object, such as `register 7`.
     pub about: String,
-    /// Description of the violation.
     pub what: String,
     /// Numbers of the calls that prove it.
     pub calls: Vec<u64>,
@@ -17,9 +15,7 @@ pub struct CheckFinding {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HistoryOutcome {
-    /// No violation.
     Sound,
-    /// At least one violation.
     Violated,
     /// No violation found, but a search reached its limit.
     Undecided,
@@ -28,18 +24,15 @@ pub enum HistoryOutcome {
 /// Findings and statistics of a check.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct HistoryVerdict {
-    /// All violations.
     pub findings: Vec<CheckFinding>,
     /// Objects whose search reached its limit.
     pub undecided: Vec<String>,
-    /// Number of checked objects.
     pub objects: usize,
     /// Number of checked events. A call counts once per object that it concerns.
     pub events: usize,
 }
 
 impl HistoryVerdict {
-    /// The overall result.
     pub fn outcome(&self) -> HistoryOutcome {
         if !self.findings.is_empty() {
             HistoryOutcome::Violated

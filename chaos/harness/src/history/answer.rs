@@ -2,11 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Reason of a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RefusalKind {
-    /// The name exists.
     Exists,
     /// The name does not exist.
     NotFound,
@@ -14,7 +12,6 @@ pub enum RefusalKind {
     Loop,
 }
 
-/// Result of a call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "is", rename_all = "kebab-case")]
 pub enum CallAnswer {
@@ -22,7 +19,6 @@ pub enum CallAnswer {
     Done,
     /// The change was refused. It never takes effect.
     Refused {
-        /// Reason.
         why: RefusalKind,
     },
     /// Value of a register. `null` without a file.
@@ -32,12 +28,9 @@ pub enum CallAnswer {
     },
     /// Entries of a directory, ascending.
     Elements {
-        /// Numbers of the names.
         elements: Vec<u64>,
     },
-    /// Result of a lookup.
     Found {
-        /// Whether the name exists.
         found: bool,
     },
     /// Parents of all directories of a tree. `null` for directories that the walk did not reach.
@@ -47,18 +40,15 @@ pub enum CallAnswer {
     },
     /// The change may have taken effect, may take effect later, or never.
     Unknown {
-        /// The error.
         why: String,
     },
     /// The call had no effect and revealed nothing: a read without an answer, or a change that was
     /// never sent.
     Failed {
-        /// The error.
         why: String,
     },
     /// The answer is wrong in any history, such as content that no client wrote.
     Wrong {
-        /// Description.
         why: String,
     },
 }

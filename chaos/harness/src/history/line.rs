@@ -10,15 +10,10 @@ pub const FORMAT: u32 = 1;
 /// The first line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistoryHeader {
-    /// [`FORMAT`].
     pub format: u32,
-    /// Name of the workload.
     pub workload: String,
-    /// Name of the nemesis.
     pub nemesis: String,
-    /// Seed of the run.
     pub seed: u64,
-    /// Seconds of load.
     pub seconds: u64,
 }
 
@@ -26,9 +21,7 @@ pub struct HistoryHeader {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultPhase {
-    /// The fault begins.
     Begin,
-    /// The fault ends.
     End,
 }
 
@@ -49,46 +42,35 @@ impl FileSurvey {
     }
 }
 
-/// One line of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "line", rename_all = "kebab-case")]
 pub enum HistoryLine {
-    /// Parameters of the run.
     Header(HistoryHeader),
     /// A worker starts a call.
     Call {
-        /// Time.
         at: u64,
         /// Number of the call, unique in the history.
         id: u64,
-        /// Number of the worker.
         worker: u64,
         operation: ClientOperation,
     },
     /// The answer to a call. Without it, the program ended first.
     Answer {
-        /// Time.
         at: u64,
-        /// Number of the call.
         id: u64,
         answer: CallAnswer,
     },
     /// A fault begins or ends.
     Fault {
-        /// Time.
         at: u64,
         /// Number of the fault, unique in the history.
         id: u64,
-        /// Description.
         what: String,
         /// Begin or end.
         phase: FaultPhase,
     },
-    /// A remark for readers.
     Note {
-        /// Time.
         at: u64,
-        /// The remark.
         text: String,
     },
     /// The survey at the end of the run.

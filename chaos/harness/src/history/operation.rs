@@ -9,83 +9,49 @@ use serde::{Deserialize, Serialize};
 pub enum ClientOperation {
     /// Creates the file of a register. The file must not exist.
     Create {
-        /// Register.
         key: u64,
         /// Content; unique in a history.
         value: u64,
     },
     /// Creates or replaces the file of a register, in one step of its shard.
     Replace {
-        /// Register.
         key: u64,
         /// Content; unique in a history.
         value: u64,
     },
     /// Renames a file with a unique name over the file of a register.
     RenameOver {
-        /// Register.
         key: u64,
         /// Content; unique in a history.
         value: u64,
     },
     /// Deletes the file of a register if there is one. S3 does not tell whether there was.
-    Clear {
-        /// Register.
-        key: u64,
-    },
+    Clear { key: u64 },
     /// Deletes the file of a register.
-    Delete {
-        /// Register.
-        key: u64,
-    },
+    Delete { key: u64 },
     /// Reads the file of a register.
-    Read {
-        /// Register.
-        key: u64,
-    },
+    Read { key: u64 },
     /// Creates an entry in a directory. The name must not exist.
-    Add {
-        /// Directory.
-        set: u64,
-        /// Name.
-        element: u64,
-    },
+    Add { set: u64, element: u64 },
     /// Removes an entry of a directory.
-    Remove {
-        /// Directory.
-        set: u64,
-        /// Name.
-        element: u64,
-    },
+    Remove { set: u64, element: u64 },
     /// Lists a directory, page by page.
-    List {
-        /// Directory.
-        set: u64,
-    },
+    List { set: u64 },
     /// Creates the name of the next number of a counter. The name must not exist.
     Take { counter: u64, number: u64 },
     /// Lists the numbers of a counter.
     Count { counter: u64 },
     /// Creates a token in a directory. This is the first operation on the token.
-    Place {
-        token: u64,
-        /// Directory.
-        at: u64,
-    },
+    Place { token: u64, at: u64 },
     /// Renames a token from one directory to another.
     Move {
         token: u64,
         /// The expected current directory.
         from: u64,
-        /// The new directory.
         to: u64,
     },
     /// Looks up a token in one directory.
-    Look {
-        token: u64,
-        /// Directory.
-        at: u64,
-    },
+    Look { token: u64, at: u64 },
     /// Makes a tree of directories. Directory 0 is its root and never moves.
     Plant {
         tree: u64,
@@ -95,11 +61,9 @@ pub enum ClientOperation {
     /// Renames a directory of a tree below another one.
     Graft {
         tree: u64,
-        /// Directory that is renamed.
         dir: u8,
         /// The expected current parent.
         from: u8,
-        /// The new parent.
         to: u8,
     },
     /// Looks up a directory of a tree in another one.

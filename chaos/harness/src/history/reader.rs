@@ -9,12 +9,9 @@ use super::{
     CallAnswer, ClientOperation, FORMAT, FaultPhase, FileSurvey, HistoryHeader, HistoryLine,
 };
 
-/// A call with its answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedCall {
-    /// Number of the call.
     pub id: u64,
-    /// Number of the worker.
     pub worker: u64,
     /// Time of the call, in nanoseconds since the start of the run.
     pub called: u64,
@@ -24,12 +21,9 @@ pub struct RecordedCall {
     pub answer: CallAnswer,
 }
 
-/// A fault with its duration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedFault {
-    /// Description.
     pub what: String,
-    /// Start time.
     pub begin: u64,
     /// End time. `None` if the fault never ended.
     pub end: Option<u64>,
@@ -38,20 +32,17 @@ pub struct RecordedFault {
 /// All events of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct History {
-    /// Parameters of the run.
     pub header: HistoryHeader,
     /// Calls, by call time.
     pub calls: Vec<RecordedCall>,
     /// Faults, by start time.
     pub faults: Vec<RecordedFault>,
-    /// Remarks with their times.
     pub notes: Vec<(u64, String)>,
     /// The survey at the end. `None` if the run ended before it.
     pub survey: Option<FileSurvey>,
 }
 
 impl History {
-    /// Reads a history file.
     pub fn read(path: &Path) -> Result<Self> {
         let text =
             std::fs::read_to_string(path).with_context(|| format!("read {}", path.display()))?;

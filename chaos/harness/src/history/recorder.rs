@@ -26,7 +26,6 @@ pub struct HistoryRecorder {
 pub struct CallCounts {
     /// Calls with an answer, refusals included.
     pub answered: AtomicU64,
-    /// Changes with unknown outcome.
     pub unknown: AtomicU64,
     /// Reads without an answer, and changes that were never sent.
     pub failed: AtomicU64,
@@ -77,7 +76,6 @@ impl HistoryRecorder {
         PendingCall { id }
     }
 
-    /// Records the answer.
     pub fn answer(&self, ticket: PendingCall, answer: CallAnswer) {
         let at = self.now();
         let counter = match &answer {
@@ -118,7 +116,6 @@ impl HistoryRecorder {
         });
     }
 
-    /// Records a remark.
     pub fn note(&self, text: &str) {
         self.write(&HistoryLine::Note {
             at: self.now(),
@@ -131,7 +128,6 @@ impl HistoryRecorder {
         self.write(&HistoryLine::Survey(survey));
     }
 
-    /// Numbers of finished calls.
     pub fn counts(&self) -> &CallCounts {
         &self.counts
     }

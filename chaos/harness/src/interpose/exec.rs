@@ -28,7 +28,6 @@ pub(super) const IN_NAMESPACE: &str = "EGGS_OWN_NAMESPACE";
 /// A server asks what to execute.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct LaunchRequest {
-    /// The current network namespace.
     pub namespace: NetworkNamespace,
     /// Process id. `exec` does not change it.
     pub pid: i32,
@@ -36,12 +35,9 @@ pub(super) struct LaunchRequest {
     pub args: Vec<String>,
 }
 
-/// The network namespace of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum NetworkNamespace {
-    /// The namespace of the test.
     Shared,
-    /// A namespace for this process.
     Own,
 }
 

@@ -39,7 +39,6 @@ impl UnsyncedWrites {
         cut.insert(process.to_owned(), dir);
     }
 
-    /// Number of undone writes.
     pub fn writes(&self) -> u64 {
         self.writes.load(Ordering::Relaxed)
     }
@@ -63,7 +62,6 @@ impl UnsyncedWrites {
     }
 }
 
-/// A logged write.
 struct NotedWrite<'a> {
     at: u64,
     file: FileKey,

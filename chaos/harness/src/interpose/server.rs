@@ -40,15 +40,12 @@ pub struct Interposer {
 /// A program that replaces some servers.
 #[derive(Clone, Debug)]
 pub struct ProgramReplacement {
-    /// The replaced servers.
     pub of: &'static [&'static str],
     /// The new program. Its environment has the name of the server in `EGGS_INSTEAD_OF`.
     pub program: PathBuf,
-    /// Further environment variables.
     pub environment: Vec<(String, String)>,
 }
 
-/// Options of an interposer.
 #[derive(Clone, Debug, Default)]
 pub struct InterposerOptions {
     /// Whether tests can cut the power of processes. Logging writes for this costs some speed.
@@ -60,7 +57,6 @@ pub struct InterposerOptions {
 }
 
 impl InterposerOptions {
-    /// The options that a nemesis needs.
     pub fn of(nemesis: &str) -> Self {
         let power = match nemesis {
             "power" | "all" => PowerCuts::CanBeCut,
@@ -175,7 +171,6 @@ impl Interposer {
         true
     }
 
-    /// Number of undone writes.
     pub fn writes_lost(&self) -> u64 {
         self.unsynced.as_ref().map_or(0, UnsyncedWrites::writes)
     }

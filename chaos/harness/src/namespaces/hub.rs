@@ -119,7 +119,6 @@ impl NetworkHub {
         Ok(())
     }
 
-    /// Replaces all packet rules.
     pub fn impose(&self, all: &[PacketRule]) -> Result<()> {
         let mut script = String::from("flush chain ip eggs faults\n");
         let links = self.links.lock();

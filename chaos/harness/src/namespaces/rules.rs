@@ -1,18 +1,11 @@
 //! Packet faults as rules of nftables. Pure.
 
-/// What happens to packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PacketFault {
     /// Drops a share of the packets.
-    Lost {
-        /// Packets per thousand.
-        permille: u16,
-    },
+    Lost { permille: u16 },
     /// Duplicates a share of the packets.
-    Doubled {
-        /// Packets per thousand.
-        permille: u16,
-    },
+    Doubled { permille: u16 },
     /// Drops packets that open a connection. Existing connections continue.
     NoNewConnections,
 }

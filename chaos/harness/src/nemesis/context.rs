@@ -24,22 +24,18 @@ const SERVES_AGAIN: Duration = Duration::from_secs(120);
 
 /// Access to the cluster for all nemeses.
 pub struct NemesisContext {
-    /// The cluster under test.
     pub cluster: Arc<TestCluster>,
     /// A client that finds leaders.
     pub client: Client,
-    /// Records faults.
     pub recorder: Arc<HistoryRecorder>,
     /// Injects faults of networks, clocks and disks. Without it, such faults are skipped.
     pub interposer: Option<Arc<Interposer>>,
-    /// The workload of the clients.
     pub workload: Arc<Workload>,
     /// The threads of the clients.
     pub workers: Arc<WorkerPool>,
     /// Held while the membership of groups changes. Otherwise two replicas of one group could be
     /// lost at once.
     pub membership_lock: tokio::sync::Mutex<()>,
-    /// Seed of the run.
     pub seed: u64,
 }
 

@@ -14,7 +14,6 @@ use super::{pause, rot};
 use crate::Random;
 use crate::interpose::ProcessFaults;
 
-/// A fault of one failure domain.
 #[derive(Clone, Copy, Debug)]
 enum DomainFault {
     Down,

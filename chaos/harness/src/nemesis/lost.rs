@@ -16,7 +16,6 @@ use crate::{Random, TestCluster};
 /// other faults may delay this.
 const BOUND: Duration = Duration::from_secs(120);
 
-/// What happens to the directory.
 #[derive(Clone, Copy)]
 enum DirectoryLoss {
     Destroyed,
@@ -94,7 +93,6 @@ fn is_busy(context: &NemesisContext, node: Option<NodeId>) -> bool {
     count_groups(context, node) >= MANY
 }
 
-/// The number of groups in which a process votes.
 fn count_groups(context: &NemesisContext, node: Option<NodeId>) -> usize {
     let map = context.client.map();
     let replicas = map.groups.iter().flat_map(|group| &group.replicas);

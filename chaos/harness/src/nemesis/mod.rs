@@ -39,7 +39,6 @@ const ANSWERS_MIN: u64 = 100;
 /// The answers that clients get between two faults, when a run has outlasted its time.
 const ANSWERS_BETWEEN_FAULTS: u64 = 30;
 
-/// Kinds of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum NemesisKind {
     Kill,
@@ -199,7 +198,6 @@ pub struct Nemesis {
 }
 
 impl Nemesis {
-    /// Returns the nemesis with this name.
     pub fn of(name: &str) -> Option<Self> {
         let (kinds, at_a_time) = match name {
             "none" => (vec![], 0),

@@ -198,7 +198,6 @@ async fn relay(
     }
 }
 
-/// One direction of a connection.
 struct ProxyDirection {
     from: String,
     to: String,
@@ -249,7 +248,6 @@ mod tests {
     use super::*;
     use crate::network::ProcessSet;
 
-    /// Echoes all bytes.
     fn echo() -> SocketAddr {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();

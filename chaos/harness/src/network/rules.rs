@@ -5,22 +5,17 @@ use std::collections::BTreeSet;
 /// Stands for all clients and other programs that are not servers.
 pub const CLIENTS: &str = "clients";
 
-/// A set of processes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProcessSet {
-    /// These processes.
     Of(BTreeSet<String>),
-    /// All other processes.
     AllBut(BTreeSet<String>),
 }
 
 impl ProcessSet {
-    /// One process.
     pub fn one(name: &str) -> Self {
         Self::Of(BTreeSet::from([name.to_owned()]))
     }
 
-    /// All processes and clients.
     pub const fn all() -> Self {
         Self::AllBut(BTreeSet::new())
     }
@@ -33,12 +28,10 @@ impl ProcessSet {
     }
 }
 
-/// The effect of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RuleEffect {
     /// Delivers bytes up to `ms_max` milliseconds later.
     Delay {
-        /// Longest delay.
         ms_max: u64,
     },
     /// Breaks the connection with this probability.
@@ -46,16 +39,13 @@ pub enum RuleEffect {
         /// Probability per thousand.
         permille: u64,
     },
-    /// Holds all bytes.
     Hold,
 }
 
 /// A rule for bytes from one set of processes to another. It does not cover the opposite direction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NetworkRule {
-    /// The senders.
     pub from: ProcessSet,
-    /// The receivers.
     pub to: ProcessSet,
     pub effect: RuleEffect,
 }

@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 use super::{TimeScale, WIDTH};
 use crate::history::{CallAnswer, History, RecordedCall};
 
-/// Number of intervals.
 const INTERVALS: usize = 150;
 const HEIGHT: f64 = 200.0;
 /// The scale covers six powers of ten, from 0.1 ms to 100 s.
@@ -48,7 +47,6 @@ fn y(nanos: u64) -> f64 {
     HEIGHT - decades / DECADES * HEIGHT
 }
 
-/// Draws the chart.
 pub(super) fn draw(history: &History, scale: TimeScale) -> String {
     let intervals = by_interval(history, scale.end);
     let mut out = format!(

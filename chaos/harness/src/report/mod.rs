@@ -8,7 +8,6 @@ mod timeline;
 
 pub use page::page;
 
-/// Width of the charts.
 const WIDTH: f64 = 1200.0;
 
 /// Maps times to the horizontal axis.

@@ -18,7 +18,6 @@ svg{width:100%;height:auto;border:1px solid #d8dee4}svg text{font:11px sans-seri
 pre{white-space:pre-wrap;background:#f6f8fa;padding:.6em;border-radius:4px}table{border-collapse:collapse}\
 td,th{padding:.2em .8em;border-bottom:1px solid #eaeef2;text-align:right}th:first-child,td:first-child{text-align:left}";
 
-/// Renders the page.
 pub fn page(history: &History, report: &ChaosReport) -> String {
     let answers = history.calls.iter().map(|call| call.answered);
     let ends = history.faults.iter().filter_map(|fault| fault.end);

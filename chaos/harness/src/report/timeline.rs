@@ -14,7 +14,6 @@ const BAR_MIN: f64 = 1.0;
 /// operations are always drawn.
 const BARS_MAX: usize = 8000;
 
-/// One bar of the chart.
 struct TimelineBar {
     row: usize,
     begin: u64,

@@ -61,7 +61,6 @@ pub const WORKLOADS: [(&str, &str); 9] = [
     ),
 ];
 
-/// A running workload.
 pub struct Workload {
     parts: Vec<WorkloadPart>,
 }
@@ -107,7 +106,6 @@ impl Workload {
         Ok(Some(Self { parts }))
     }
 
-    /// Whether a workload has this name.
     pub fn exists(name: &str) -> bool {
         WORKLOADS.iter().any(|(known, _)| *known == name)
     }

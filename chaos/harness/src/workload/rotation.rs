@@ -49,7 +49,6 @@ impl<T> ObjectRotation<T> {
         (at, chosen, due)
     }
 
-    /// Replaces the object in a slot.
     pub fn replace(&self, at: usize, object: T) {
         let used = Arc::new(UsedObject {
             object,
@@ -62,7 +61,6 @@ impl<T> ObjectRotation<T> {
         all.push(used);
     }
 
-    /// Objects in use.
     pub fn current(&self) -> Vec<Arc<UsedObject<T>>> {
         let slots = self.slots.lock();
         slots.clone()

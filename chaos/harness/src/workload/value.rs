@@ -5,10 +5,8 @@ use crate::history::CallAnswer;
 
 const NUMBER_BYTES: usize = 8;
 
-/// Values from this number on are large.
 pub(super) const LARGE: u64 = 1 << 40;
 
-/// Size of the file for a value.
 const fn size(value: u64) -> usize {
     if value >= LARGE {
         return match value % 8 {
@@ -24,7 +22,6 @@ const fn size(value: u64) -> usize {
     }
 }
 
-/// Encodes a value.
 pub(super) fn encode(value: u64) -> Vec<u8> {
     let mut bytes = value.to_le_bytes().to_vec();
     let bytes_more = size(value) - NUMBER_BYTES;

@@ -15,13 +15,10 @@ use crate::history::{CallAnswer, ClientOperation, HistoryRecorder, RefusalKind};
 /// Longest time for a final read, with repetitions.
 const LAST_READ: Duration = Duration::from_secs(60);
 
-/// A worker.
 pub struct WorkloadWorker {
-    /// Number of the worker.
     pub number: u64,
     /// The client. No other worker uses it.
     pub client: Client,
-    /// Records the operations.
     pub recorder: Arc<HistoryRecorder>,
     /// Decides what the worker does.
     pub random: Random,
@@ -89,14 +86,12 @@ impl WorkloadWorker {
             .with_context(|| format!("make the directory {text}"))
     }
 
-    /// Makes an empty directory.
     pub(super) async fn mkdir(&self, dir: InodeId, text: String) -> Result<InodeId, ClientError> {
         let name = name(text);
         let made = self.client.make_directory(dir, &name, attributes(0o755));
         made.await
     }
 
-    /// Writes a file.
     pub(super) async fn write(
         &self,
         dir: InodeId,
@@ -111,7 +106,6 @@ impl WorkloadWorker {
         linked.await.map(drop)
     }
 
-    /// Renames.
     pub(super) async fn rename(
         &self,
         source: (InodeId, String),
@@ -129,7 +123,6 @@ impl WorkloadWorker {
         self.client.rename(entry, replace).await
     }
 
-    /// Whether a name exists.
     pub(super) async fn exists(&self, dir: InodeId, text: String) -> Result<bool, ClientError> {
         match self.client.lookup(dir, &name(text)).await {
             Ok(_) => Ok(true),
@@ -138,7 +131,6 @@ impl WorkloadWorker {
         }
     }
 
-    /// Lists all names of a directory.
     pub(super) async fn names(&self, dir: InodeId) -> Result<Vec<(Vec<u8>, InodeId)>, ClientError> {
         /// Small pages, so that changes interrupt listings.
         const PAGE: u32 = 32;

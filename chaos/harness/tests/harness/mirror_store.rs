@@ -133,7 +133,6 @@ pub const USUAL: MirrorOptions = MirrorOptions {
 pub struct MirrorOutcome {
     /// Names and digests.
     pub sent: Vec<(String, String)>,
-    /// Snapshots and paths.
     pub missing: Vec<(String, String)>,
     pub error: Option<MirrorError>,
 }

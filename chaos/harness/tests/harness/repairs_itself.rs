@@ -12,7 +12,6 @@ use serde_json::Value;
 
 const TIMEOUT: Duration = Duration::from_secs(180);
 
-/// Blocks of a domain's disks.
 fn blocks_of(cluster: &TestCluster, domain: &str) -> Result<Vec<StoredBlock>> {
     let part = format!("/{domain}/");
     let mut blocks = cluster.blocks()?;

@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 
 const BOUND: Duration = Duration::from_secs(120);
 
-/// A plain tree.
 const LOCAL_TREE: &str = r"
     mkdir -p local/{dir/empty,dir/deep,closed,sticky}; cd local
     head -c 300000 /dev/urandom >large; head -c 9000 /dev/urandom >dir/deep/medium

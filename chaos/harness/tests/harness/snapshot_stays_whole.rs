@@ -122,7 +122,6 @@ impl SnapshotBench {
         Ok(())
     }
 
-    /// The parts of snapshots on all shards.
     fn parts(&self) -> Result<Vec<SnapshotRange>> {
         let mut all = Vec::new();
         for shard in ShardId::all() {
@@ -138,7 +137,6 @@ impl SnapshotBench {
         Ok(self.runtime.block_on(held)?.files)
     }
 
-    /// The blocks of the first extent of a file in the snapshot.
     fn blocks_of(&self, file: &str) -> Result<Vec<ExtentBlock>> {
         let frozen = self.inode(&format!("{SNAPSHOT}/{file}"))?;
         let extents = self.runtime.block_on(async {

@@ -90,13 +90,11 @@ fn is_one_word(name: &str) -> bool {
         .any(|(a, b)| !a.is_uppercase() && b.is_uppercase())
 }
 
-/// The name of the function that a line declares.
 fn function_name(line: &str) -> Option<&str> {
     let (_, rest) = line.split_once("fn ").filter(|_| comment(line).is_none())?;
     rest.split(['(', '<']).next()
 }
 
-/// The text of a comment line.
 fn comment(line: &str) -> Option<&str> {
     let text = line.trim_start().strip_prefix("//")?;
     Some(text.trim_start_matches(['/', '!']))

@@ -9,7 +9,6 @@ mod stages;
 
 use std::path::{Path, PathBuf};
 
-/// The root of the repository.
 fn root() -> PathBuf {
     // As it is now: a program that was built in another checkout may be the one that runs.
     let package = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs this");

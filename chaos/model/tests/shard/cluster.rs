@@ -93,7 +93,6 @@ impl Cluster {
         }
     }
 
-    /// The number of rows in the table of snapshots.
     pub fn snapshot_rows(&self) -> usize {
         let spec = TABLES.iter().find(|spec| spec.name == "snapshots");
         let table = spec.unwrap().table;

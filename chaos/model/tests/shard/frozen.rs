@@ -20,7 +20,6 @@ pub struct CutFacts {
     pub intact_bytes: u64,
 }
 
-/// The facts of the inodes of each snapshot.
 pub type SnapshotFacts = BTreeMap<SnapshotId, BTreeMap<InodeId, CutFacts>>;
 
 impl CutFacts {

@@ -174,7 +174,6 @@ pub enum SnapshotStep {
         which: usize,
         requests: usize,
     },
-    /// Serves all its requests.
     Finish {
         which: usize,
     },
@@ -449,7 +448,6 @@ impl Operation {
         )
     }
 
-    /// Name of the operation in statistics.
     pub fn label(&self) -> &'static str {
         match self {
             Self::Start { .. } => "start",

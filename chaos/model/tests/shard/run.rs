@@ -445,7 +445,6 @@ impl Run {
         (locked, expected)
     }
 
-    /// As the collector collects.
     fn collect(&mut self, dir: InodeId, index: usize) -> (Outcome, Outcome) {
         let Some((index, version)) = self.version(dir, index) else {
             return (Err(Refusal::NoVersion), self.model.collect(dir, index));

@@ -18,13 +18,11 @@ use super::plan::{RunPlan, Workload};
 use crate::shard::SimShard;
 use crate::verdict::{MountPromise, count_judged, demand, fail};
 
-/// One `open`.
 pub struct OpenFacts {
     pub host: u64,
     pub handle: u64,
     pub flags: i32,
     pub name: &'static str,
-    /// The process.
     pub opener: u64,
     pub session: usize,
     pub began: u64,

@@ -9,11 +9,9 @@ use crate::kernel::HostKind;
 /// What the programs of a run do. The narrower it is, the more the oracle can demand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Workload {
-    /// They append.
     Logs,
     /// They write at offsets that no other write uses.
     Slots,
-    /// They replace files.
     Replacements,
     /// They write only while they hold an exclusive lock.
     Counters,
@@ -33,7 +31,6 @@ pub struct RunPlan {
     /// Whether programs rename and unlink.
     pub moves: bool,
     pub hosts: [HostKind; 3],
-    /// How many of them run.
     pub host_count: usize,
     /// Most calls of one program. Short programs close their files at about the same time.
     pub calls_max: u64,

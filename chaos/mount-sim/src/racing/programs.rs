@@ -42,7 +42,6 @@ enum SystemCall {
     ForkExec,
     Lock,
     Unlock,
-    /// Waits for a while.
     Idle,
 }
 

@@ -123,7 +123,6 @@ impl Act {
         })
     }
 
-    /// A random name in a random directory.
     fn any_entry(&self, random: &mut Random) -> EntryName {
         let dir = self.directory(random);
         EntryName {

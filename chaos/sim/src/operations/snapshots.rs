@@ -119,7 +119,6 @@ impl Act {
     }
 }
 
-/// Deletes all published snapshots.
 pub(crate) async fn delete_all_snapshots(client: &Client) {
     let published = || client.sim.with(|world| world.oracle.published_snapshots());
     while let Some(id) = published().pop() {
@@ -163,7 +162,6 @@ impl Recorder<'_> {
         update_snapshot(self.client, snapshot, SnapshotUpdate::Publish(sums)).await
     }
 
-    /// Renews the snapshot if that is due.
     async fn renew_snapshot(&self) -> Outcome<()> {
         let now_us = self.client.sim.now_us();
         if now_us < self.renewed_us.get().saturating_add(RENEW_US) {

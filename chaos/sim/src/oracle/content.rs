@@ -41,7 +41,6 @@ fn overlaps(parts: &[Part], range: Range<u64>) -> impl Iterator<Item = (&Part, R
     })
 }
 
-/// The parts of a range.
 pub(super) fn slice(parts: &[Part], range: Range<u64>) -> Vec<Part> {
     let cut = |(part, range): (&Part, Range<usize>)| match part {
         Part::Inline(bytes) => Part::Inline(bytes[range].to_vec()),

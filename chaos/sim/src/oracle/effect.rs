@@ -47,7 +47,6 @@ pub(super) enum OnNames {
         entry: EntryName,
         expected: Option<InodeId>,
     },
-    /// A name becomes another.
     Renames {
         source: EntryName,
         target: EntryName,

@@ -10,7 +10,6 @@ use eggs_proto::registry::RegisterNode;
 use eggs_proto::{DiskId, DiskState, NodeId};
 use eggs_registry_state::{ELAPSED_MS_MAX, Observation};
 
-/// A disk.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KnownDisk {
     pub home: NodeId,

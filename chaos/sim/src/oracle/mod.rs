@@ -63,7 +63,6 @@ pub(crate) struct KnownDraft {
 /// The model with all known facts.
 #[derive(Debug, Default)]
 pub struct Oracle {
-    /// All names.
     pub names: Names,
     /// Creation times of names, where they are known.
     pub(crate) created: BTreeMap<InodeId, Time>,
@@ -73,29 +72,21 @@ pub struct Oracle {
     pub(crate) answers: BTreeMap<(GroupId, RequestId), Vec<u8>>,
     /// Each refusal that a check of rights has given to a change, which never reached the log.
     pub(crate) refused_by_rights: BTreeSet<(RequestId, Vec<u8>)>,
-    /// Transactions in progress.
     pub(crate) transactions: BTreeMap<TransactionId, Known>,
-    /// Results of ended transactions.
     pub(crate) outcomes: BTreeMap<RequestId, TransactionOutcome>,
     /// Transactions by request.
     pub(crate) begun: BTreeMap<RequestId, TransactionId>,
-    /// Deadlines of transient files.
     pub(crate) deadlines: BTreeMap<InodeId, Time>,
-    /// Content of files.
     pub(crate) contents: BTreeMap<InodeId, Vec<Part>>,
     /// Transient files of conversions, with the content that each one encodes anew.
     pub(crate) encodes: BTreeMap<InodeId, Part>,
     /// The versions of files whose content was replaced.
     pub(crate) versions: BTreeMap<InodeId, InodeId>,
-    /// Drafts that have an owner.
     pub(crate) drafts: BTreeMap<InodeId, KnownDraft>,
     /// Advisory locks by file and client, with their deadline.
     pub(crate) locks: BTreeMap<(InodeId, u64), (Time, Vec<LockRange>)>,
-    /// Extended attributes.
     pub(crate) xattrs: BTreeMap<InodeId, BTreeMap<XattrName, Vec<u8>>>,
-    /// The snapshots in all catalogs.
     pub(crate) snapshots: BTreeMap<SnapshotId, snapshots::KnownSnapshot>,
-    /// Policies set on directories.
     pub(crate) policies: BTreeMap<(InodeId, PolicyKind), Policy>,
     /// Whether any policy ever limited the number of versions.
     pub(crate) versions_count: bool,
@@ -109,7 +100,6 @@ pub struct Oracle {
     pub(crate) checks: u64,
     /// Epoch of the registry at the last check.
     pub(crate) epoch: u64,
-    /// Number of successful changes.
     pub acknowledged: u64,
 }
 

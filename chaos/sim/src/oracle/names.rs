@@ -6,18 +6,14 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
 use eggs_proto::{InodeId, Name, NameHash};
 
-/// A directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Directory {
-    /// The parent directory.
     pub parent: InodeId,
     /// Entries, in the order of listings.
     pub entries: BTreeMap<(NameHash, Name), InodeId>,
-    /// Whether it was removed.
     pub removed: bool,
 }
 
-/// All names.
 #[derive(Clone, Debug)]
 pub struct Names {
     /// All directories, including removed ones.
@@ -65,7 +61,6 @@ fn key(entry: &EntryName) -> (NameHash, Name) {
 }
 
 impl Names {
-    /// The inode of a name.
     pub fn get(&self, entry: &EntryName) -> Option<InodeId> {
         let directory = self.directories.get(&entry.dir)?;
         directory.entries.get(&key(entry)).copied()
@@ -78,7 +73,6 @@ impl Names {
             .filter(|directory| !directory.removed)
     }
 
-    /// The names of an inode.
     pub fn places(&self, inode: InodeId) -> &[EntryName] {
         self.places.get(&inode).map_or(&[], Vec::as_slice)
     }
@@ -88,7 +82,6 @@ impl Names {
         self.places(inode).first()
     }
 
-    /// All names with their inodes.
     pub fn all(&self) -> impl Iterator<Item = (InodeId, &EntryName)> {
         self.places
             .iter()
@@ -158,7 +151,6 @@ impl Names {
         Ok(())
     }
 
-    /// Removes a name.
     pub fn leave(&mut self, entry: &EntryName) -> Checked<InodeId> {
         let missing = || format!("{entry:?} is taken away and does not exist");
         let directory = self.directories.get_mut(&entry.dir).ok_or_else(missing)?;
@@ -181,20 +173,17 @@ impl Names {
         }
     }
 
-    /// Adds a new directory.
     pub fn make_directory(&mut self, entry: &EntryName, dir: InodeId) -> Checked<()> {
         self.enter(entry, dir)?;
         self.directories.insert(dir, Directory::new(entry.dir));
         Ok(())
     }
 
-    /// Removes a directory.
     pub fn remove_directory(&mut self, entry: &EntryName) -> Checked<()> {
         let dir = self.leave(entry)?;
         self.bury(dir)
     }
 
-    /// Restores a removed directory.
     pub fn undelete_directory(&mut self, entry: &EntryName, dir: InodeId) -> Checked<()> {
         self.enter(entry, dir)?;
         match self.directories.get_mut(&dir) {
@@ -218,7 +207,6 @@ impl Names {
         }
     }
 
-    /// Applies a rename.
     pub fn rename(
         &mut self,
         source: &EntryName,

@@ -11,7 +11,6 @@ use super::content::slice;
 use super::{Oracle, Part};
 use crate::world::World;
 
-/// A snapshot in a catalog.
 #[derive(Debug)]
 pub(crate) struct KnownSnapshot {
     pub name: Name,
@@ -107,7 +106,6 @@ impl World {
         }
     }
 
-    /// A shard has accepted a change.
     pub(super) fn see_snapshots(&mut self, change: &C, reply: &ShardReply) -> Result<(), String> {
         let all = &mut self.oracle.snapshots;
         match (change, reply) {

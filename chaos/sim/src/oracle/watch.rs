@@ -129,7 +129,6 @@ impl World {
     }
 }
 
-/// A step in words.
 pub(crate) fn step_label(change: &ShardChange) -> String {
     match change {
         ShardChange::LockDentry(LockDentry { purpose, .. }) => format!("Lock{}", label(purpose)),

@@ -30,7 +30,6 @@ struct SecretReport {
     expires_ms: Option<Time>,
 }
 
-/// Describes the credential of a secret file.
 pub fn describe_secret(file: &Path, key: &CertifiedKey) -> SecretList {
     let claims = key.claims();
     SecretList(vec![SecretReport {

@@ -31,16 +31,13 @@ pub(super) struct BackupImage {
     pub(super) level: FeatureLevel,
 }
 
-/// One group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct GroupImage {
     /// Number of the group: shards from 0 to 255, then the coordinator, then the registry.
     pub(super) group: u16,
     /// Term of the last applied entry.
     pub(super) term: u64,
-    /// Index of that entry.
     pub(super) index: u64,
-    /// Digests of the tables.
     pub(super) tables: Vec<TableImage>,
     /// Pieces with the rows, in order.
     pub(super) pieces: Vec<StoredPiece>,
@@ -102,7 +99,6 @@ impl BackupImage {
         serde_json::from_value(image).map_err(|error| error.to_string())
     }
 
-    /// The image of a group.
     pub(super) fn group(&self, group: GroupId) -> Option<&GroupImage> {
         self.groups.iter().find(|image| image.group == group.0)
     }

@@ -15,12 +15,10 @@ use eggs_proto::image::PieceId;
 use super::store::{BackupStore, UNFINISHED};
 use crate::error::{AdminError, AdminResult};
 
-/// Removed files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub(super) struct PrunedFiles {
     pub(super) images: u64,
     pub(super) pieces: u64,
-    /// Size of the pieces.
     pub(super) bytes: u64,
 }
 
@@ -73,7 +71,6 @@ fn is_needed(path: &Path, named: &BTreeSet<PieceId>) -> bool {
     }
 }
 
-/// Files in all subdirectories.
 fn files_below(dir: &Path) -> AdminResult<Vec<PathBuf>> {
     let mut files = Vec::new();
     for part in list_directory(dir)? {

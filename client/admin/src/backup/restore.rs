@@ -53,7 +53,6 @@ pub struct RestoreOptions {
     pub skip_space_check: bool,
 }
 
-/// A completed restore.
 #[derive(Debug, Serialize)]
 pub struct RestoreReport {
     image: u64,

@@ -25,7 +25,6 @@ pub(super) const UNFINISHED: &str = "new";
 /// The file that readers lock.
 const READERS: &str = "readers";
 
-/// The directory of a backup.
 pub(super) struct BackupStore {
     dir: PathBuf,
     /// The lock for reading or writing. A read-only copy may have none.
@@ -33,7 +32,6 @@ pub(super) struct BackupStore {
 }
 
 impl BackupStore {
-    /// Opens a backup for reading.
     pub(super) fn open(dir: &Path) -> AdminResult<Self> {
         let images = dir.join("images");
         match fs::metadata(&images) {
@@ -89,7 +87,6 @@ impl BackupStore {
         }
     }
 
-    /// Directory of the pieces.
     pub(super) fn pieces_dir(&self) -> PathBuf {
         self.dir.join("pieces")
     }
@@ -170,7 +167,6 @@ impl BackupStore {
         Ok(numbers)
     }
 
-    /// The number of the newest image.
     pub(super) fn newest_image(&self) -> AdminResult<Option<u64>> {
         Ok(self.image_numbers()?.last().copied())
     }

@@ -3,7 +3,6 @@
 use eggs_proto::registry::{Latency, StateReason};
 use eggs_proto::{DiskId, DiskState};
 
-/// Name of a state.
 pub const fn show_state(state: DiskState) -> &'static str {
     match state {
         DiskState::Active => "active",

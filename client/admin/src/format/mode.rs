@@ -29,7 +29,6 @@ pub fn show_mode(kind: InodeKind, mode: u32) -> String {
     shown
 }
 
-/// The kind in one word.
 pub const fn show_kind(kind: InodeKind, mode: u32) -> &'static str {
     match (kind, SpecialKind::of_mode(mode)) {
         (InodeKind::Directory, _) => "directory",

@@ -39,14 +39,12 @@ pub(super) struct CheckedCounts {
     pub(super) names: usize,
     pub(super) blocks: usize,
     pub(super) snapshots: usize,
-    /// The number of passes.
     looks: usize,
 }
 
 /// The result of one pass, or of all.
 #[derive(Default)]
 pub(super) struct CheckResult {
-    /// Confirmed inconsistencies.
     pub(super) findings: BTreeSet<Finding>,
     /// Shards that changed too fast to compare their usage counters.
     pub(super) unverified: Vec<ShardId>,

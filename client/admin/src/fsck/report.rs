@@ -14,7 +14,6 @@ use crate::outcome::ReportVerdict;
 /// What to do with findings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FsckMode {
-    /// List them.
     Report,
     /// Also list the steps that would fix them.
     DryRun,

@@ -16,7 +16,6 @@ const TERMS_SKIPPED: u64 = 1 << 20;
 /// What the processes with replicas have answered.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClusterSurvey {
-    /// Those that have answered.
     pub answers: BTreeMap<NodeId, ProcessSurvey>,
     /// Those in the last known cluster map.
     pub on_map: BTreeSet<NodeId>,
@@ -25,7 +24,6 @@ pub(super) struct ClusterSurvey {
 /// What there is to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RecoveryTask {
-    /// Begin this recovery.
     Begin(RecoveryPlan),
     /// Complete this recovery, which was interrupted after its commit point.
     Resume(RecoveryPlan),
@@ -69,7 +67,6 @@ pub(super) fn show_groups(groups: &[GroupId]) -> String {
 }
 
 impl ClusterSurvey {
-    /// The replica of a process.
     pub(super) fn replica(&self, node: NodeId, group: GroupId) -> Option<&ReplicaSurvey> {
         let replicas = &self.answers.get(&node)?.replicas;
         let at = replicas.binary_search_by_key(&group, |replica| replica.group);

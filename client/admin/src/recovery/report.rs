@@ -25,7 +25,6 @@ pub struct RecoveryReport {
     pub(super) applied: bool,
     #[serde(flatten)]
     pub(super) result: Option<RecoveryResult>,
-    /// The plan as text.
     #[serde(skip)]
     pub(super) summary: String,
 }

@@ -27,10 +27,8 @@ const ROUND: Duration = Duration::from_secs(10);
 const ROUND_MAX: Duration = Duration::from_secs(3 * 3600);
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Result for a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum GroupVerdict {
-    /// All replicas are equal.
     Same,
     /// Replicas that differ from the majority, with their different tables.
     Differs(Vec<(NodeId, Vec<u8>)>),
@@ -126,7 +124,6 @@ impl Display for ComparisonReport {
     }
 }
 
-/// Compares one group.
 async fn compare_group(client: &Client, group: GroupId) -> AdminResult<GroupVerdict> {
     let (mut begin, mut round) = (Instant::now(), ROUND);
     let mut last = GroupVerdict::Refused("it has no leader".into());
@@ -191,7 +188,6 @@ fn judge_digests(digests: &BTreeMap<NodeId, StateDigest>) -> GroupVerdict {
     GroupVerdict::Differs(differs.collect())
 }
 
-/// Tables with different digests.
 fn differing_tables(one: &StateDigest, other: &StateDigest) -> Vec<u8> {
     let all = one.tables.iter().chain(&other.tables);
     let differing = all.filter(|it| !one.tables.contains(it) || !other.tables.contains(it));

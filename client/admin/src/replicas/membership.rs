@@ -39,7 +39,6 @@ pub enum HostCrowding {
 /// A process that leaves the cluster, and its successor.
 #[derive(Clone, Copy, Debug)]
 pub struct ProcessReplacement {
-    /// The process that is retired.
     pub from: NodeId,
     /// The process that takes over its replicas.
     pub to: NodeId,

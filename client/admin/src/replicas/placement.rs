@@ -8,9 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use eggs_cluster::moves::Move;
 use eggs_proto::{ClusterMap, GroupId, NodeId, NodeInfo, ProcessRole};
 
-/// The host of each process.
 pub(crate) type NodeHosts = BTreeMap<NodeId, String>;
-/// The voters of each group.
 pub(super) type GroupVoters = BTreeMap<GroupId, BTreeSet<NodeId>>;
 
 /// Returns true if this kind of process holds replicas of the metadata.

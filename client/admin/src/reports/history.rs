@@ -74,7 +74,6 @@ impl VersionFacts {
     }
 }
 
-/// One version of a path.
 #[derive(Serialize)]
 pub struct SizedVersion {
     #[serde(flatten)]

@@ -11,7 +11,6 @@ use crate::format::size::show_size;
 use crate::format::table::TextTable;
 use crate::format::time::{self, show_precise};
 
-/// The attributes of an inode.
 #[derive(Serialize)]
 pub struct InodeReport {
     #[serde(skip)]
@@ -100,7 +99,6 @@ pub struct EntryReport {
     pub name: String,
     /// Its exact bytes, percent-encoded.
     pub encoded_name: String,
-    /// The inode that it refers to.
     #[serde(flatten)]
     pub inode: InodeReport,
 }

@@ -115,7 +115,6 @@ pub(super) fn saturating_u64(bytes: u128) -> u64 {
     u64::try_from(bytes).unwrap_or(u64::MAX)
 }
 
-/// One quota with its use.
 #[derive(Serialize)]
 pub struct QuotaReport {
     path: Option<String>,

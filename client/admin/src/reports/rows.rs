@@ -13,7 +13,6 @@ pub trait ReportRow: Serialize {
     /// The text of a report without rows.
     const IF_EMPTY: &str = "";
 
-    /// Appends the text of this row.
     fn add_to(&self, table: &mut TextTable);
 }
 

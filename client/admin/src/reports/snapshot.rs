@@ -17,7 +17,6 @@ use crate::format::table::TextTable;
 use crate::format::time::{show_log, show_log_ms, show_span};
 use crate::format::{encode_path, show_name, show_optional, show_printable};
 
-/// One snapshot.
 #[derive(Serialize)]
 pub struct SnapshotReport {
     #[serde(skip)]
@@ -131,7 +130,6 @@ pub struct PathDifference {
 }
 
 impl PathDifference {
-    /// Describes a difference.
     pub fn new(change: DifferenceKind, path: &[u8]) -> Self {
         Self {
             change,
@@ -162,9 +160,7 @@ impl Display for PathDifference {
 /// The frozen directories to compare.
 #[derive(Clone, Copy, Debug)]
 pub struct ComparedTrees {
-    /// The first tree.
     pub old: InodeId,
-    /// The second tree.
     pub new: InodeId,
 }
 

@@ -140,7 +140,6 @@ async fn find_unreachable_shard(client: &Client) -> Option<HealthFinding> {
     None
 }
 
-/// Returns the stable name of a severity.
 pub const fn severity_name(severity: Severity) -> &'static str {
     match severity {
         Severity::Ok => "ok",
@@ -150,7 +149,6 @@ pub const fn severity_name(severity: Severity) -> &'static str {
 }
 
 impl MapReport {
-    /// Describes a map.
     pub fn new(map: &ClusterMap) -> Self {
         let leaders = || map.groups.iter().filter_map(|group| group.leader);
         let nodes = map.current_nodes().map(|info| ProcessSummary {

@@ -13,7 +13,6 @@ use crate::context::{VerbContext, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{OutputFormat, VerbOutput, VerbResult};
 
-/// Bytes per read.
 const READ_BYTES: usize = 4 << 20;
 /// Largest file in JSON output, in bytes.
 const JSON_BYTES_MAX: u64 = 64 << 20;

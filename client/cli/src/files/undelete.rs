@@ -186,7 +186,6 @@ struct UndeleteJob<'a> {
     options: TreeOptions,
     listing: ListingPrinter,
     restored: u64,
-    /// The first failure.
     failure: Option<PathError>,
 }
 

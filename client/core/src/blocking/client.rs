@@ -72,7 +72,6 @@ impl BlockingClient {
         connection.block_on(work(&connection.client))
     }
 
-    /// The connection of this process.
     pub(super) fn connection(&self) -> Result<Arc<Connection>, BlockingError> {
         let Shared {
             config,

@@ -30,7 +30,6 @@ pub struct RangeRead<'a> {
 
 /// A part of one range.
 struct Piece<'a> {
-    /// Which range.
     range: usize,
     file: Arc<FileReader>,
     offset: u64,

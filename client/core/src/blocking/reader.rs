@@ -122,7 +122,6 @@ impl BlockingReader {
         Ok(lens.first().copied().unwrap_or(0))
     }
 
-    /// The reader of this process.
     pub(super) fn current_reader(&self) -> Result<Arc<FileReader>, BlockingError> {
         let open = || {
             self.client

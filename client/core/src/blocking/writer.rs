@@ -48,7 +48,6 @@ enum WrittenFile {
     Growing(GrowingFile),
 }
 
-/// A file that is appended to.
 struct GrowingFile {
     client: Client,
     /// `old` is the file as it was last seen.

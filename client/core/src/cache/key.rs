@@ -11,7 +11,6 @@ use xxhash_rust::xxh64::xxh64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ContentKey {
     pub(super) hash: u128,
-    /// The bytes of the content.
     pub(super) size: u64,
 }
 

@@ -13,7 +13,6 @@ use super::{
 use crate::client::Client;
 use crate::error::ClientError;
 
-/// A real cluster.
 struct CutCluster<'a> {
     client: &'a Client,
     began: Instant,

@@ -66,7 +66,6 @@ pub struct ConsistentCut {
     pub groups: PinnedGroups,
 }
 
-/// Counts of the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct TransactionCount {
     running: usize,
@@ -88,18 +87,14 @@ struct BarrierOrder {
 trait CutRequests {
     /// A monotonic clock.
     fn elapsed(&self) -> Duration;
-    /// The processes with replicas.
     fn servers(&self) -> Vec<NodeId>;
     /// Asks servers to delay changes.
     async fn set_barrier(&self, servers: &[NodeId], order: BarrierOrder)
     -> Attempt<BarrierServers>;
-    /// Returns the counts of the coordinator.
     async fn count_transactions(&self) -> Attempt<TransactionCount>;
     /// Pins the current state of the groups that these servers lead for certain.
     async fn pin_all(&self, servers: &[NodeId], pin: u64, timeout: Duration) -> PinnedGroups;
-    /// Releases the pins.
     async fn unpin(&self, servers: &[NodeId], pin: u64);
-    /// Waits.
     async fn pause(&self, time: Duration);
 }
 

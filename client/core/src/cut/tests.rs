@@ -51,7 +51,6 @@ fn shards_of(node: NodeId) -> impl Iterator<Item = (usize, GroupId)> {
 }
 
 impl World {
-    /// A random number below this one.
     fn draw(&mut self, below: u64) -> u64 {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;

@@ -42,14 +42,12 @@ const REFUSED: Duration = Duration::from_secs(1);
 const DIRECTORIES_MAX: usize = 4096;
 const NAMES_MAX: usize = if cfg!(test) { 6 } else { 1 << 20 };
 
-/// The cached directories.
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryCache {
     directories: HashMap<InodeId, CachedDirectory>,
     files: FileCache,
     /// The directories that were used last, each with the time.
     recent: VecDeque<(InodeId, Duration)>,
-    /// Number of names in all directories.
     names: usize,
     /// Logical clock that orders queries, answers and ends of changes.
     clock: u64,
@@ -105,23 +103,18 @@ struct CachedName {
     ended: u64,
 }
 
-/// What a name refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NameState {
     /// An inode, since this timestamp of the shard.
     Inode(InodeId, Time),
-    /// No inode.
     Free,
     /// Unknown; ask the shard.
     Unknown,
 }
 
-/// Which directory a change removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RemovedDirectory {
-    /// None.
     None,
-    /// This one.
     One(InodeId),
     /// Unknown, so the whole cache must be dropped.
     Any,
@@ -134,13 +127,9 @@ pub(crate) struct QueryStamp(u64);
 /// What the client needs of a directory.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DirectoryUse<'a> {
-    /// The attributes of the directory.
     Attributes,
-    /// The attributes of a cached file.
     FileAttributes,
-    /// What a name refers to.
     Lookup(&'a Name),
-    /// All names.
     Listing,
     /// The extents of a cached file.
     Open(InodeId),
@@ -153,7 +142,6 @@ pub(crate) struct KnownContent {
     pub(crate) extents: Arc<[Extent]>,
 }
 
-/// A lease to ask for.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WantedLease {
     pub(crate) query_stamp: QueryStamp,
@@ -189,7 +177,6 @@ impl CachedDirectory {
         self.is_held |= self.complete && now < self.until.min(self.delegated_until);
     }
 
-    /// Returns true if the delegation alone answers for this use.
     fn is_answered_by_delegation(&self, now: Duration, used: DirectoryUse<'_>) -> bool {
         self.is_held
             && now < self.delegated_until
@@ -267,7 +254,6 @@ impl CachedDirectory {
         wanted.filter(|_| self.size <= LEASED_NAMES_MAX.into())
     }
 
-    /// Returns the number of names, if the cache has all of them.
     fn name_count(&self) -> Option<u64> {
         let mut count = 0;
         for entry in self.names.values() {
@@ -467,7 +453,6 @@ impl DirectoryCache {
         }
     }
 
-    /// Returns what a name refers to.
     pub(crate) fn name_state(&self, now: Duration, dir: InodeId, name: &Name) -> NameState {
         let leased = self.leased_dir(now, dir);
         leased.map_or(NameState::Unknown, |directory| directory.name_state(name))
@@ -525,7 +510,6 @@ impl DirectoryCache {
         }
     }
 
-    /// Returns the current content of a file.
     pub(crate) fn content(&self, now: Duration, file: InodeId) -> Option<KnownContent> {
         known_content(now, self.leased_file(now, file)?)
     }

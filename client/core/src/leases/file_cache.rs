@@ -22,7 +22,6 @@ const BYTES_MAX: usize = 128 << 20;
 /// Approximate memory of an entry, and of each of its extents, without inline content.
 const ENTRY_BYTES: usize = 256;
 
-/// The cached files.
 #[derive(Debug)]
 pub(super) struct FileCache {
     files: Cache<InodeId, CachedFile, FileWeighter>,

@@ -60,7 +60,6 @@ impl DirectoryLeases {
         }))
     }
 
-    /// Returns the current client id.
     pub(crate) fn client_id(&self) -> u64 {
         self.0.lock().client
     }

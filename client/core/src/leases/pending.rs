@@ -28,7 +28,6 @@ struct ChangeScope {
 /// happen.
 pub(crate) struct PendingChange<'a> {
     leases: &'a DirectoryLeases,
-    /// The client id of the change.
     pub(crate) client: u64,
     scope: ChangeScope,
     begun: QueryStamp,
@@ -84,7 +83,6 @@ impl PendingChange<'_> {
         }
     }
 
-    /// Records the outcome of a change by a shard.
     pub(crate) fn record_answer(self, change: &C, answer: &Result<ShardReply, ClientError>) {
         let Ok(reply) = answer else {
             return self.record_outcome(answer);
@@ -137,7 +135,6 @@ impl PendingChange<'_> {
         self.update_cache(stands, effect, result);
     }
 
-    /// Records the outcome of a transaction.
     pub(crate) fn record_outcome<T>(self, answer: &Result<T, ClientError>) {
         if matches!(answer, Ok(_) | Err(ClientError::Refused(_))) {
             self.update_cache(NameState::Unknown, DirectoryEffect::Unknown, None);

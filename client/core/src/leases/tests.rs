@@ -44,7 +44,6 @@ struct LogEntry {
 
 #[derive(Debug)]
 enum Event {
-    /// A client acts.
     Act(usize),
     LeaseAsked(usize, u64, (QueryStamp, Duration), u64),
     LeaseTold(usize, u64, (QueryStamp, Duration), Option<Lease>),

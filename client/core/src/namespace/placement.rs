@@ -21,7 +21,6 @@ const PIECE_INODES_MAX: u32 = 4096;
 /// Most remembered directories. Beyond that, all pieces end.
 const REMEMBERED_MAX: usize = 16_384;
 
-/// The directories that this client has made.
 #[derive(Default)]
 pub(crate) struct DirectoryPlacement(Mutex<HashMap<InodeId, MadeDirectory>>);
 
@@ -63,7 +62,6 @@ impl DirectoryPlacement {
         all.insert(dir, made);
     }
 
-    /// Counts a new inode in a directory.
     pub(crate) fn count_inode(&self, dir: InodeId) {
         if let Some(made) = self.0.lock().get(&dir) {
             made.piece_inodes.fetch_add(1, Ordering::Relaxed);

@@ -15,7 +15,6 @@ use crate::error::ClientError;
 
 /// How long clients use the policies of a directory without asking again.
 pub const POLICY_LIFETIME: Duration = Duration::from_secs(1);
-/// Maximum number of cached directories.
 const CACHE_MAX: usize = 8192;
 
 /// What the client needs of one directory to compute effective policies.

@@ -166,7 +166,6 @@ impl Client {
     }
 }
 
-/// Current position of a walk.
 struct WalkPosition {
     inode: InodeId,
     /// Parent, name and known attributes. `None` for the root and after `..`.

@@ -12,7 +12,6 @@ use crate::error::ClientError;
 /// Where paths begin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PathStart {
-    /// At this directory.
     Directory(InodeId),
     /// At one of several directories, whose name comes first.
     Named(Vec<(String, InodeId)>),

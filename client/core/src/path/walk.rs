@@ -9,12 +9,9 @@ use eggs_proto::{BadName, Name, WALK_NAMES_MAX};
 /// Maximum number of symlinks per walk, as in Linux.
 pub(super) const SYMLINKS_MAX: u32 = 40;
 
-/// One component of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum PathStep {
-    /// `..`
     Up,
-    /// A name.
     Down(Name),
 }
 

@@ -132,7 +132,6 @@ impl Inner {
     }
 }
 
-/// The name of a request in traces.
 fn request_name(disk_id: DiskId, request: &BlockRequest) -> String {
     format!("disk {disk_id} {}", request.kind())
 }

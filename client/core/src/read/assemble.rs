@@ -66,7 +66,6 @@ fn split_pages(index: u8, first: u32, bytes: &[u8]) -> impl Iterator<Item = ((u8
     numbered.map(move |(page, bytes)| ((index, page), bytes.to_vec()))
 }
 
-/// Replaces bad pages.
 fn replace_bad_pages<'a>(
     pieces: &mut [BytesMut],
     range: PageRange,

@@ -17,7 +17,6 @@ const POOLED_MAX: usize = 16 << 20;
 /// Maximum size of all idle buffers, in bytes.
 const KEPT_BYTES_MAX: usize = 64 << 20;
 
-/// The idle buffers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BufferPool(Arc<Mutex<Vec<BytesMut>>>);
 

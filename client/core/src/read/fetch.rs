@@ -36,7 +36,6 @@ pub(super) struct ExtentPart<'a> {
 /// Why the pages cannot be read.
 #[derive(Clone, Debug)]
 pub(super) struct ReadFailure {
-    /// Number of readable blocks.
     pub(super) usable: usize,
     /// True if some disks were unreachable, so that a retry may succeed.
     pub(super) may_recover: bool,
@@ -71,7 +70,6 @@ impl ReadFailure {
     }
 }
 
-/// The pages read.
 pub(super) struct ReadPages {
     /// Whole pages.
     pub(super) pages: BytesMut,
@@ -79,7 +77,6 @@ pub(super) struct ReadPages {
     pub(super) may_have_moved: bool,
 }
 
-/// Result of one request.
 struct FetchResult {
     fetch: PageFetch,
     began: Instant,

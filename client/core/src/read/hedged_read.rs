@@ -27,16 +27,13 @@ pub(super) struct HedgedRead {
     late: BTreeSet<u8>,
 }
 
-/// State of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReadProgress {
     /// Every wanted page is available or decodable.
     Enough,
-    /// Requests are in flight.
     Waiting,
     /// No request is in flight, and too few pages are available.
     Lost {
-        /// Number of readable blocks.
         usable: usize,
     },
 }

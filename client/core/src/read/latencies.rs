@@ -25,7 +25,6 @@ impl Default for ReadLatency {
 }
 
 impl ReadLatency {
-    /// Adds a sample.
     pub(super) fn record(&self, took: Duration) {
         let mut estimate = self.0.lock();
         let step = (*estimate * 0.05).max(0.5);

@@ -37,14 +37,12 @@ pub(super) struct PageStore(BTreeMap<u8, Vec<PageRun>>);
 /// Whether a reply is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PageVerdict {
-    /// All pages are good.
     Whole,
     /// Some pages, or the length of the reply, are wrong.
     Corrupt,
 }
 
 impl PageBuffers {
-    /// Allocates separate buffers for this number of pages.
     pub(super) fn allocate(pages: u32) -> Self {
         Self {
             head: allocate_pages(pages),

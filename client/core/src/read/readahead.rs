@@ -29,7 +29,6 @@ const BEHIND: u64 = 1 << 20;
 const RANDOM_BYTES_MAX: u64 = 4 << 20;
 /// Most bytes that earlier runs have left behind.
 const KEPT_BYTES_MAX: u64 = 48 << 20;
-/// Most remembered runs.
 const RUNS_MAX: usize = 4096;
 /// Requests end at multiples of this if they can, in bytes.
 const GRAIN: u64 = 1 << 20;
@@ -39,7 +38,6 @@ const PIECES: [u64; 4] = [GRAIN, 2 << 20, 5 << 20, 10 << 20];
 
 /// The readahead of one reader. `T` is a request.
 pub(super) struct Readahead<T> {
-    /// The current run.
     run: Range<u64>,
     /// The lengths of the two runs before it; `None` until the first jump.
     earlier_runs: Option<[u64; 2]>,
@@ -47,7 +45,6 @@ pub(super) struct Readahead<T> {
     delivered: RangeSet<u64>,
     /// By their first byte.
     segments: BTreeMap<u64, ReadaheadSegment<T>>,
-    /// The bytes of all reads.
     read: u64,
     /// The bytes that were fetched, and dropped unread after a jump.
     wasted: u64,

@@ -47,7 +47,6 @@ impl ReadSlots {
         Self::split_memory(layout, 0, 0, BytesMut::new())
     }
 
-    /// Takes the empty slots of a block.
     pub(super) fn take_slots(&mut self, block: u8) -> Option<Vec<BytesMut>> {
         self.by_block.remove(&block)
     }
@@ -60,7 +59,6 @@ impl ReadSlots {
             .collect()
     }
 
-    /// Joins the full slots of all blocks.
     pub(super) fn join_slots(self, full: BTreeMap<u8, Vec<BytesMut>>) -> BytesMut {
         let mut full: BTreeMap<u8, _> = full
             .into_iter()

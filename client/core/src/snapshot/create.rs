@@ -24,7 +24,6 @@ use crate::cut::{ConsistentCut, CutPurpose};
 use crate::error::ClientError;
 use crate::raw::shard::unexpected_reply;
 
-/// Most cuts for one snapshot.
 const CUTS_MAX: u32 = 8;
 /// Most attempts to read a pinned state, and the pause between them. They outlast an election.
 const READS_MAX: u32 = 6;

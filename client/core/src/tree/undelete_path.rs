@@ -118,7 +118,6 @@ impl Client {
     }
 }
 
-/// The attributes for a copy of an inode.
 const fn copy_attributes(old: &Attributes) -> NewAttributes {
     NewAttributes {
         mode: old.mode,

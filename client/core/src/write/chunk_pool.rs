@@ -43,12 +43,10 @@ pub(super) struct Chunk {
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-/// A part of the budget.
 #[derive(Debug)]
 pub(super) struct BudgetPermit(OwnedSemaphorePermit);
 
 impl ChunkPool {
-    /// Creates a pool with this budget.
     pub(crate) fn new(budget_bytes: usize) -> Arc<Self> {
         let chunks = (budget_bytes / CHUNK_BYTES).min(Semaphore::MAX_PERMITS);
         Arc::new(Self {
@@ -108,7 +106,6 @@ impl Chunk {
         later
     }
 
-    /// Returns the content.
     pub(super) fn bytes_mut(&mut self) -> &mut [u8] {
         &mut self.bytes[self.start..][..self.len]
     }

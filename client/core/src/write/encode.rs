@@ -176,7 +176,6 @@ impl StripeCoder<'_> {
     }
 }
 
-/// Returns this number of zeros.
 fn zeros(mut count: usize) -> impl Iterator<Item = Bytes> {
     std::iter::from_fn(move || {
         let now = count.min(ZEROS.len());

@@ -16,7 +16,6 @@ use crate::client::Client;
 use crate::error::ClientError;
 use crate::raw::shard::unexpected_reply;
 
-/// The pools of all shards.
 #[derive(Default)]
 pub(crate) struct InodePools(Mutex<HashMap<ShardId, Arc<PrefetchPool<InodeSource>>>>);
 

@@ -6,7 +6,6 @@ use eggs_proto::{PAGE_BYTES, PolicySet};
 
 use super::rope::ChunkRope;
 
-/// Content of a piece.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum PieceContent {
     /// Bytes to store in the metadata.

@@ -31,7 +31,6 @@ use super::writer::FileWriter;
 use crate::client::Client;
 use crate::error::ClientError;
 
-/// The pools of one client.
 #[derive(Default)]
 pub(crate) struct PreallocationPools(
     Mutex<BTreeMap<PoolKey, Arc<PrefetchPool<PreallocationSource>>>>,

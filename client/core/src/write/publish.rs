@@ -134,7 +134,6 @@ impl FileWriter {
     }
 }
 
-/// Returns the attributes with a change applied.
 fn with_change(old: NewAttributes, change: AttributeChange) -> NewAttributes {
     let time = |old, new: Option<NewTime>| match new {
         None => old,

@@ -28,7 +28,6 @@ impl UnsentTail {
         self.last.as_ref().map_or(0, Chunk::spare_bytes)
     }
 
-    /// Returns the number of chunks in use.
     pub(super) fn chunk_count(&self) -> usize {
         self.full.chunks().len() + usize::from(self.last.is_some())
     }
@@ -47,7 +46,6 @@ impl UnsentTail {
         }
     }
 
-    /// Copies an existing range.
     pub(super) fn copy_range(&self, range: Range<usize>) -> BytesMut {
         let mut out = BytesMut::with_capacity(range.len());
         for part in self.full.parts(range.clone()) {

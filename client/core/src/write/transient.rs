@@ -124,7 +124,6 @@ impl TransientFile {
         self.client.shard_change(self.file.shard(), change).await
     }
 
-    /// Aborts the file.
     pub(super) async fn abort(&self) -> Result<(), ClientError> {
         self.disarm_abort();
         abort_file(&self.client, self.file, self.cookie).await

@@ -241,5 +241,4 @@ impl UploadWorker {
     }
 }
 
-/// The file, and the placement of the blocks of one extent.
 type PlacedExtent = (Arc<TransientFile>, Vec<PlacedBlock>);

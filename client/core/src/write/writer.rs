@@ -54,7 +54,6 @@ pub struct FileWriter {
     pub(super) preallocation: Option<Arc<TransientFile>>,
     /// Bytes that were not handed to the uploader yet.
     pub(super) tail: UnsentTail,
-    /// Position of the tail in the file.
     tail_offset: u64,
     policies: Option<Arc<PolicySet>>,
     pub(super) closed: Option<ClosedReason>,

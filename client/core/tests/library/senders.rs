@@ -8,7 +8,6 @@ use eggs_proto::shard::{ShardChange, ShardQuery};
 /// Which code sends a request.
 #[derive(Clone, Copy)]
 enum Sender {
-    /// This file of the library.
     Library(&'static str),
     /// Another program, for this reason.
     Other(&'static str),

@@ -128,7 +128,6 @@ impl VolumeStore {
         found.ok_or_else(|| missing_volume(&id.to_string()))
     }
 
-    /// Lists the volumes of all stages.
     pub(super) async fn list_ids(&self) -> CallResult<Vec<VolumeId>> {
         let parse = |entry: &ListEntry| VolumeId::parse_id(&entry.name.to_string());
         let (mut ids, mut after) = (Vec::new(), None);

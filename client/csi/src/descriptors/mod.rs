@@ -31,7 +31,6 @@ use self::wire::{KeeperConnection, KeeperPacket, packet_socket};
 use crate::endpoint::SocketFile;
 use crate::host::{HostDirectory, POLL_PAUSE, StageKey};
 
-/// Most descriptors of one volume.
 pub(crate) const DESCRIPTORS_MAX: usize = 32;
 /// Time between two comparisons with the other keepers, which make up for a lost packet.
 const COMPARE_PERIOD: Duration = Duration::from_secs(2);

@@ -27,7 +27,6 @@ pub(crate) use eggs_obs::mount_table::{MountRow, MountTable};
 pub(crate) const POLL_PAUSE: Duration = Duration::from_millis(50);
 const PATH_BYTES_MAX: usize = 4095;
 
-/// The directories of the driver on this host.
 #[derive(Clone, Debug)]
 pub(crate) struct HostDirectory {
     /// As kubelet names it.

@@ -35,7 +35,6 @@ const SETTLED: Duration = Duration::from_secs(10);
 const LAST_LINES_WAIT: Duration = Duration::from_millis(100);
 const NAME_BYTES_MAX: usize = 255;
 
-/// How a daemon is to end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DaemonOrder {
     HandOver,

@@ -61,7 +61,6 @@ mod kernel_options;
 mod locks;
 mod tasks;
 
-/// What FUSE calls.
 pub struct FuseAdapter {
     fs: Arc<FileSystem>,
     interrupts: RequestInterrupts,

@@ -20,7 +20,6 @@ use crate::mount::metrics::{self, MountOperation as Op};
 /// Marks a request that a crashed daemon has read before: `FUSE_UNIQUE_RESEND`.
 const RESENT: u64 = 1 << 63;
 
-/// What a request is about.
 #[derive(Clone, Copy)]
 pub(super) enum RequestSubject<'a> {
     /// It waits for these nodes as [`FileSystem::wait_for_closes`] says.

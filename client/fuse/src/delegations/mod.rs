@@ -41,7 +41,6 @@ const SHUNNED: Duration = Duration::from_secs(2);
 /// Most directories whose losses are remembered one by one.
 const LOSSES_MAX: usize = 4096;
 
-/// All delegations of a mount.
 pub(crate) struct MountDelegations {
     tables: Mutex<DelegationTables>,
     /// Signals that a batch has begun or was answered, or that a delegation is gone.
@@ -71,7 +70,6 @@ pub(crate) struct HeldDelegation {
     operations: Arc<RwLock<()>>,
     /// Held during a request for more directories.
     acquiring: tokio::sync::Mutex<()>,
-    /// Wakes the task.
     news: Notify,
     ending: CancellationToken,
 }

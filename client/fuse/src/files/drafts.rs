@@ -48,9 +48,7 @@ pub(crate) struct KeptDraft {
 #[derive(Default)]
 pub(crate) struct RecallListeners {
     tasks: Mutex<HashMap<(ShardId, u64), Weak<RecallListener>>>,
-    /// The number of recalls that they have answered.
     answered: AtomicU64,
-    /// The number of recalls that they have got.
     received: AtomicU64,
 }
 

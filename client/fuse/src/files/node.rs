@@ -36,7 +36,6 @@ pub(crate) const WAIT_MAX: Duration = Duration::from_secs(35);
 /// A writer that has seen the time of its last change keeps it, if it stores within this time.
 const SEEN_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// An open file.
 pub(crate) struct FileNode {
     /// The number by which the kernel knows it.
     pub(crate) id: INodeNo,
@@ -73,7 +72,6 @@ pub(crate) struct NodeView {
     pub(crate) earlier_base: Option<Arc<FileReader>>,
     /// The last change of the content by a program.
     pub(crate) last_change: Option<LastChange>,
-    /// The number of handles that write.
     pub(crate) writers: u32,
     /// The number of handles that read through the kernel's page cache.
     pub(crate) readers: u32,
@@ -229,7 +227,6 @@ impl FileNode {
         view.readers > 0 || (view.was_read && !planted(MountBug::DepartedReaderIgnored))
     }
 
-    /// The file is closed.
     pub(crate) fn leave_ledger(&self) {
         std::mem::take(&mut *self.ledger.lock()).remove(LedgerKey::Node(self.id.0));
     }
@@ -312,7 +309,6 @@ impl FileState {
         Ok(())
     }
 
-    /// What the file adds to its quotas if it has this size.
     pub(crate) fn quota_charge(&self, size: u64) -> QuotaCharge {
         let is_counted = !self.core.is_new() && !self.core.is_nameless();
         QuotaCharge::of_file(size.into(), is_counted.then_some(self.counted_bytes.into()))

@@ -13,7 +13,6 @@ use crate::files::node::FileNode;
 use crate::kernel::attr::{NODES_MAX, further_node};
 use crate::takeover::Ledger;
 
-/// The open files.
 #[derive(Default)]
 pub(crate) struct OpenFiles(Mutex<FileTables>);
 
@@ -77,7 +76,6 @@ impl OpenFiles {
         Some(self.0.lock().nodes.get(&id)?.node.clone())
     }
 
-    /// The open nodes of an inode.
     pub(crate) fn nodes_of(&self, inode: InodeId) -> Vec<Arc<FileNode>> {
         let tables = self.0.lock();
         tables.inodes.get(&inode).cloned().unwrap_or_default()
@@ -115,7 +113,6 @@ impl OpenFiles {
         }
     }
 
-    /// The new file with this name.
     pub(crate) fn new_file_at(&self, place: &EntryName) -> Option<Arc<FileNode>> {
         let tables = self.0.lock();
         tables.new_files.get(&place.dir)?.get(&place.name).cloned()
@@ -132,7 +129,6 @@ impl OpenFiles {
         files.filter_map(|(name, node)| pick(name, node)).collect()
     }
 
-    /// The number of new files in a directory.
     pub(crate) fn new_count(&self, dir: InodeId) -> usize {
         self.0.lock().new_files.get(&dir).map_or(0, BTreeMap::len)
     }
@@ -162,7 +158,6 @@ impl OpenFiles {
         times.into_iter().max()
     }
 
-    /// All open files.
     pub(crate) fn all_nodes(&self) -> Vec<Arc<FileNode>> {
         self.0.lock().inodes.values().flatten().cloned().collect()
     }

@@ -14,7 +14,6 @@ pub struct PublishBarrier(Mutex<Vec<(InodeId, GateSignals)>>);
 
 #[derive(Clone, Debug)]
 struct GateSignals {
-    /// The publication has ended.
     done: CancellationToken,
     /// What is left of it commutes with changes of other names, and of the directory itself.
     ordered: CancellationToken,

@@ -140,7 +140,6 @@ impl QuotaClaims {
         Ok(true)
     }
 
-    /// Adds the claims of open files to the use of quotas.
     pub(crate) fn add_open_files(&self, quotas: &mut [QuotaUse]) {
         for quota in quotas {
             let open = self.0.lock().get(&quota.quota.dir).map(|sums| sums.open);

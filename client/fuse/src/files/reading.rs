@@ -27,7 +27,6 @@ pub(crate) struct HandleReader {
 }
 
 impl HandleReader {
-    /// The handle's own reader of this content.
     pub(crate) fn for_content(&self, stored: &FileReader) -> Arc<FileReader> {
         let mut own = self.own.lock();
         own.take_if(|own| own.content() != stored.content());

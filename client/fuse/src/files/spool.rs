@@ -20,7 +20,6 @@ impl SpoolFile {
         run_blocking(move || Ok(Self(Arc::new(tempfile::tempfile_in(dir)?)))).await
     }
 
-    /// Writes all of `data`.
     pub async fn write(&self, offset: u64, data: Bytes) -> FsResult<()> {
         let file = self.0.clone();
         run_blocking(move || file.write_all_at(&data, offset)).await

@@ -17,7 +17,6 @@ const IO_BYTES: u32 = 128 << 10;
 /// An inode number has this many bits. Those above tell the nodes of one file apart, so a file
 /// handle needs no table.
 const INODE_BITS: u32 = 53;
-/// Most nodes of one file.
 pub const NODES_MAX: u64 = 1 << (u64::BITS - INODE_BITS);
 
 /// Attributes, and the node that they belong to.
@@ -41,7 +40,6 @@ impl SeenAttributes {
         }
     }
 
-    /// Of an open file.
     pub(crate) const fn open(node: INodeNo, attributes: Attributes) -> Self {
         Self {
             attributes,
@@ -51,7 +49,6 @@ impl SeenAttributes {
     }
 }
 
-/// The first node of an inode.
 pub const fn to_node(inode: InodeId) -> INodeNo {
     INodeNo(inode.get())
 }
@@ -61,7 +58,6 @@ pub fn further_node(inode: InodeId, number: u64) -> INodeNo {
     INodeNo(to_node(inode).0 | number << INODE_BITS)
 }
 
-/// The inode of a FUSE node id.
 pub fn to_inode(node: INodeNo) -> FsResult<InodeId> {
     InodeId::try_from(node.0 % (1 << INODE_BITS)).map_err(|_| Errno::STALE)
 }
@@ -79,7 +75,6 @@ pub const fn file_type(kind: InodeKind, mode: u32) -> FileType {
     }
 }
 
-/// Attributes for the kernel.
 pub fn file_attr(ino: INodeNo, attributes: &Attributes) -> FileAttr {
     let kind = attributes.inode.kind();
     let (size, device) = match SpecialKind::of_mode(attributes.mode) {
@@ -124,7 +119,6 @@ pub(crate) fn mtime_change(time: NewTime) -> AttributeChange {
     }
 }
 
-/// A time for the kernel.
 pub fn system_time(time: FileTime) -> SystemTime {
     let distance = Duration::from_nanos(time.0.unsigned_abs());
     if time.0 >= 0 {

@@ -20,7 +20,6 @@ pub(crate) const UNNAMED_ID: u32 = u32::MAX;
 pub struct Caller {
     /// The thread; 0 if the mount cannot see it.
     pub pid: u32,
-    /// Its user.
     pub uid: u32,
     pub gid: u32,
     /// Its umask, if it creates an inode.

@@ -24,7 +24,6 @@ macro_rules! errnos {
 impl Errno {
     errnos!(BADF BUSY DQUOT EXIST FBIG INTR INVAL IO NODATA NOENT NOLCK NOSPC NOTEMPTY NXIO);
     errnos!(OPNOTSUPP PERM RANGE ROFS);
-    /// Permission denied.
     pub const ACCES: Self = Self(libc::EACCES);
     /// The kernel holds an outdated inode and should look the name up again.
     pub const STALE: Self = Self(libc::ESTALE);

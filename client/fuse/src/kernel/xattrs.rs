@@ -12,7 +12,6 @@ use eggs_proto::{AclKind, XATTR_VALUE_BYTES_MAX, Xattr, XattrMode, XattrName, xa
 
 use crate::kernel::errno::{Errno, FsResult};
 
-/// Names and values.
 pub type Xattrs = BTreeMap<XattrName, Vec<u8>>;
 
 fn is_in_namespace(name: &[u8], prefix: &[u8]) -> bool {

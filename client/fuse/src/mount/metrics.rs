@@ -56,7 +56,6 @@ operations! {
 }
 
 metric_table! {
-    /// The metrics of a mount.
     pub(crate) struct MountMetrics {
         pub(crate) failures: Counter = "eggs_mount_failures_total",
             "Requests to the cluster that failed. Answers such as 'no such file' do not count";
@@ -83,7 +82,6 @@ pub fn register_metrics(metrics: &Metrics) {
     METRICS.get_or_init(|| MountMetrics::register(metrics));
 }
 
-/// Adds to one of the counters.
 pub(crate) fn add_to(counter: fn(&MountMetrics) -> &Counter, amount: usize) {
     if let Some(metrics) = METRICS.get() {
         counter(metrics).inc_by(amount as u64);

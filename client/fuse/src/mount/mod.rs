@@ -27,7 +27,6 @@ use crate::takeover::{
     DescriptorStore, KernelOffer, LedgerRecord, LockWaiter, MountHeader, StateFile, serve_device,
 };
 
-/// Where and how to mount.
 pub struct MountPlan {
     /// An absolute path without a trailing slash.
     pub point: PathBuf,

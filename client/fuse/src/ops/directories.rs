@@ -11,7 +11,6 @@ use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
 
 impl FileSystem {
-    /// Makes a directory.
     pub async fn make_directory(
         self: &Arc<Self>,
         who: Caller,
@@ -37,7 +36,6 @@ impl FileSystem {
         Ok(self.record_created(&place, created_attributes(made, 0, new.exact)))
     }
 
-    /// Removes an empty directory.
     pub async fn remove_directory(self: &Arc<Self>, place: EntryName) -> FsResult<()> {
         self.check_removable(&place)?;
         self.wait_until_empty(&place).await?;

@@ -139,7 +139,6 @@ impl FileSystem {
         seen
     }
 
-    /// Attributes of a node.
     pub(crate) async fn getattr(self: &Arc<Self>, id: INodeNo) -> FsResult<SeenAttributes> {
         // An NFS client asks for the attributes in place of each `open`.
         if self.settings.gateway && self.files.get(id).is_some() {

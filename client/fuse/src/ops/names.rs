@@ -118,7 +118,6 @@ impl FileSystem {
         }
     }
 
-    /// Renames.
     pub async fn rename(self: &Arc<Self>, rename: RenameEntry, replace: Replace) -> FsResult<()> {
         let (source, target) = (&rename.source, &rename.target);
         if source == target {
@@ -157,7 +156,6 @@ impl FileSystem {
         Ok(())
     }
 
-    /// The nodes of an inode that have writers.
     pub(super) fn written_nodes(&self, inode: Option<InodeId>) -> Vec<Arc<FileNode>> {
         let nodes = inode.into_iter().flat_map(|it| self.files.nodes_of(it));
         nodes.filter(|node| node.view.lock().writers > 0).collect()

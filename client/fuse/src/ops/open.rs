@@ -27,10 +27,8 @@ const GUARD_AFTER: Duration = Duration::from_secs(1);
 /// Each read and write of such a handle asks the mount.
 const UNCACHED: FopenFlags = FopenFlags::FOPEN_DIRECT_IO;
 
-/// An open file.
 #[derive(Clone, Copy, Debug)]
 pub struct OpenedFile {
-    /// Number of the handle.
     pub handle: u64,
     /// Whether the kernel caches its content, and reports each `close`.
     pub flags: FopenFlags,
@@ -61,7 +59,6 @@ pub(super) fn placeholder_name(dir: InodeId, file: InodeId) -> FsResult<EntryNam
 }
 
 impl FileSystem {
-    /// Opens a node.
     pub async fn open(
         self: &Arc<Self>,
         who: Caller,

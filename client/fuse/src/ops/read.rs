@@ -13,7 +13,6 @@ use crate::kernel::errno::{Errno, FsResult};
 use crate::mount::metrics;
 
 impl FileSystem {
-    /// Reads from an open file.
     pub async fn read(self: &Arc<Self>, handle: u64, offset: u64, len: u32) -> FsResult<Bytes> {
         let open = self.use_handle(handle).await?;
         let (node, stored) = {

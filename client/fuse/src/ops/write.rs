@@ -25,7 +25,6 @@ const APPEND_DELAY: Duration = Duration::from_millis(400);
 
 /// One write of a process, or of pages that processes have mapped.
 pub struct WriteRequest {
-    /// The open file.
     pub handle: u64,
     /// The process; `None` for mapped pages.
     pub owner: Option<TableOwner>,

@@ -41,7 +41,6 @@ impl FileSystem {
         Ok(encode_list(all.iter().map(|one| &one.name), uid))
     }
 
-    /// Sets an extended attribute.
     pub(crate) async fn set_xattr(
         &self,
         id: INodeNo,
@@ -112,7 +111,6 @@ impl FileSystem {
         self.getattr(id).await.map(drop)
     }
 
-    /// Removes an extended attribute.
     pub(crate) async fn remove_xattr(&self, id: INodeNo, name: &XattrName) -> FsResult<()> {
         self.check_node_changeable(id)?;
         let client = &self.client;

@@ -40,7 +40,6 @@ pub(crate) struct ListingCursor {
     finished: bool,
 }
 
-/// An entry of a listing.
 #[derive(Clone, Copy)]
 pub(crate) struct ListedEntry<'a> {
     pub(crate) name: &'a [u8],

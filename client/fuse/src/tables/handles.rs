@@ -22,7 +22,6 @@ pub(crate) struct FileHandle {
     pub(crate) writes: bool,
     /// The user who opened it, for the audit log.
     pub(crate) opener: Option<u32>,
-    /// The program that has opened it.
     pub(crate) program: eggs_proto::ProgramName,
     pub(crate) reader: HandleReader,
     pub(crate) standing: HandleStanding,

@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio_util::task::AbortOnDropHandle;
 
-/// The locks of this mount.
 pub(crate) struct MountLocks {
     /// The number by which the shards know them.
     pub(crate) client: u64,

@@ -13,7 +13,6 @@ pub(crate) struct MountPause {
     resumed: Condvar,
     /// Cancelled when the requests that wait for locks have to leave that to the next daemon.
     pub(crate) ends_waits: CancellationToken,
-    /// These requests.
     pub(crate) waiters: Mutex<Vec<LockWaiter>>,
     /// The requests that still wait for a lock.
     pub(crate) lock_waits: TaskTracker,

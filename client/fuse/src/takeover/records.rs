@@ -128,7 +128,6 @@ pub(crate) enum WritersEnding {
 }
 
 impl NodeRecord {
-    /// Describes an open file.
     pub(crate) fn of_file(file: &FileState) -> Self {
         let core = &file.core;
         let writers = if !core.differs_from_cluster() {

@@ -35,7 +35,6 @@ pub(super) struct MountState {
     pub(super) waiters: Vec<LockWaiter>,
 }
 
-/// An open file.
 #[derive(Serialize, Deserialize)]
 pub(super) struct HandedFile {
     pub(super) node: u64,
@@ -49,7 +48,6 @@ pub(super) struct HandedFile {
 /// A request for a lock that is not answered yet.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct LockWaiter {
-    /// The kernel's number of the request.
     pub(crate) request: u64,
     pub(crate) lock: HeldLock,
 }
@@ -95,7 +93,6 @@ impl StateFile {
         self.file.read(offset, len).await
     }
 
-    /// Completes the file.
     pub(super) async fn save(&mut self, state: &MountState) -> FsResult<()> {
         let bytes = postcard::to_stdvec(state).map_err(|_| Errno::INVAL)?;
         let header = [STATE_FORMAT, self.end, bytes.len() as u64].map(u64::to_le_bytes);

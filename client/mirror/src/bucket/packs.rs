@@ -49,7 +49,6 @@ pub(super) struct PackWriter<'a> {
     written: RefCell<PackSizes>,
 }
 
-/// The folder with the lists of a round.
 pub(super) fn pending_folder(round: u32) -> String {
     format!("{PENDING}/{round:08x}")
 }

@@ -114,7 +114,6 @@ struct SentEntry {
 enum DirectoryState {
     /// It needs no new manifest, or it is lost.
     Settled(Option<StoredBody>),
-    /// These are its files.
     Listed(DirectoryManifest),
 }
 

@@ -20,7 +20,6 @@ const DAMAGED_MAX: usize = 4 << 20;
 /// The result of reading one snapshot.
 #[derive(Debug)]
 pub struct BucketCheck {
-    /// The snapshot.
     pub name: Name,
     /// What a restore would lack.
     pub missing: MissingEntries,

@@ -22,7 +22,6 @@ use crate::{MissingEntries, SnapshotCondition, SnapshotSummary};
 const STATE_ATTEMPTS_MAX: usize = 8;
 const LOST_RECORD: &str = "both records of the snapshot are lost or damaged";
 
-/// The size of each pack.
 pub(super) type PackSizes = BTreeMap<ObjectId, u64>;
 
 /// A bucket at one moment.
@@ -194,7 +193,6 @@ impl BucketView<'_> {
         self.has_state || !self.records.is_empty()
     }
 
-    /// The number of the unfinished round.
     pub(super) fn round(&self) -> u32 {
         let after_records = self
             .records

@@ -38,7 +38,6 @@ pub struct EggsStore {
 }
 
 impl EggsStore {
-    /// The objects of a tree.
     pub const fn new(tree: ObjectTree) -> Self {
         Self { tree }
     }

@@ -28,7 +28,6 @@ pub const PART_NUMBER_MAX: u32 = 10_000;
 /// Names an upload. Every client of the tree that knows it may add parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UploadId {
-    /// Where its parts are.
     shard: ShardId,
     random: u128,
 }
@@ -36,17 +35,14 @@ pub struct UploadId {
 /// An upload that is neither completed nor given up, as a listing shows it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ListedUpload {
-    /// The key of its object.
     pub key: String,
     pub id: UploadId,
-    /// When it began.
     pub began: Time,
 }
 
 /// What an upload is going to be: the content of the file that has its name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct UploadTarget {
-    /// The directory of the tree, as a number.
     tree: u64,
     key: String,
     /// The properties of the object.
@@ -65,7 +61,6 @@ impl UploadId {
         self.name_with("")
     }
 
-    /// The file of a part.
     fn part_name(self, number: u32) -> Result<Name, ObjectError> {
         self.name_with(&format!(".{number:05}"))
     }

@@ -31,7 +31,6 @@ impl SpoolDirectories {
 }
 
 impl ObjectTree {
-    /// The spool on a shard, if there is one.
     pub(super) async fn known_spool(&self, shard: ShardId) -> Result<Option<InodeId>, ClientError> {
         if let Some(dir) = self.spools.get(shard) {
             return Ok(Some(dir));

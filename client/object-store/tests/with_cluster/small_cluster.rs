@@ -91,7 +91,6 @@ impl SmallCluster {
         self.home().join("cluster/secret/client")
     }
 
-    /// A client of the library.
     pub async fn client(&self) -> Client {
         let credentials = Credentials::from_file(&self.secret(), PeerRole::Client);
         let credentials = credentials.expect("read the secret");

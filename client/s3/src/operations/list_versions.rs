@@ -21,7 +21,6 @@ use crate::translate::{KeyEncoding, e_tag, last_modified, timestamp, to_size};
 /// Keys whose versions are described at the same time.
 const IN_FLIGHT: usize = 8;
 
-/// An entry of the listing.
 struct VersionEntry {
     key: String,
     /// `None` for a common prefix.

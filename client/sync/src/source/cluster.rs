@@ -16,7 +16,6 @@ use crate::{DirectoryListing, FileLinks, NodeFacts, NodePlace, NodeRef, TreeNode
 /// For the inodes of one directory that its listing does not describe.
 const INODES_IN_FLIGHT: usize = 32;
 
-/// An inode of a cluster.
 pub struct ClusterPlace {
     client: Client,
     pub(crate) attributes: Attributes,

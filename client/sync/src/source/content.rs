@@ -63,7 +63,6 @@ fn local_version(of: &Metadata) -> String {
 }
 
 impl ContentReader {
-    /// Opens a regular file.
     pub async fn open(node: &TreeNode) -> Result<Self, SyncCause> {
         let mut size = node.facts.size;
         let (version, body) = match &node.place {
@@ -135,7 +134,6 @@ impl ContentReader {
         Ok(found.filter(|at| *at < range.end))
     }
 
-    /// The end of the run with which a range begins.
     async fn find_run_end(&self, Range { start, end }: Range<u64>) -> Result<u64, SyncCause> {
         let found = match &self.body {
             // The search for a hole would pass all extents of a dense file, for each chunk.

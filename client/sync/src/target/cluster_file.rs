@@ -23,7 +23,6 @@ const STEP_BYTES: u64 = 256 << 20;
 /// A file that has no name yet. Dropping it aborts it.
 struct UnnamedFile<'a> {
     writer: FileWriter,
-    /// The directory in which it begins.
     first_dir: InodeId,
     dir: &'a ClusterPlace,
     new: &'a NewFile<'a>,

@@ -93,7 +93,6 @@ impl PartialFile {
         Ok(new)
     }
 
-    /// The bytes that it has.
     pub(super) const fn written(&self) -> u64 {
         self.written
     }

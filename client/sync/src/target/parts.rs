@@ -23,11 +23,9 @@ use crate::ContentReader;
 const PARTS_MAX: u64 = 100;
 const SOURCE: &str = "user.eggsfs.source";
 
-/// The parts of one upload.
 pub(super) struct UploadParts<'a> {
     client: &'a Client,
     dir: InodeId,
-    /// The attributes of the parts.
     owner: NewAttributes,
     /// The beginning of their names.
     prefix: String,
@@ -107,7 +105,6 @@ impl<'a> UploadParts<'a> {
         self.client.reader_for(part, None, content)
     }
 
-    /// Begins a part.
     pub(super) fn create_part(&self, number: u64) -> FileWriter {
         let note = self.part_name(number).to_string();
         self.client.create(self.dir, self.owner, &note)

@@ -36,7 +36,6 @@ pub struct AccessView {
 pub enum AccessStop {
     /// The check goes on when [`AccessCheck::record_answer`] has the answer to this query.
     Ask(ShardQuery),
-    /// The request is refused.
     Refuse(Refusal),
 }
 
@@ -52,7 +51,6 @@ impl From<Refusal> for AccessStop {
     }
 }
 
-/// Checks one request.
 #[derive(Debug)]
 pub struct AccessCheck<'a> {
     identity: &'a ClientIdentity,

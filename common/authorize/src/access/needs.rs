@@ -65,7 +65,6 @@ pub enum InodeUse {
     Lock,
     /// It changes the content, or keeps other clients from changing it.
     Write,
-    /// It changes attributes.
     Change,
 }
 
@@ -79,7 +78,6 @@ impl InodeUse {
     }
 }
 
-/// The needs of a request that uses a directory.
 fn to_use_dir(dir: InodeId, used: DirectoryUse) -> Vec<AccessNeed> {
     let right = if used == Change { Write } else { Read };
     vec![Directory(dir, right), AccessNeed::Mode(dir, used)]
@@ -128,7 +126,6 @@ fn is_for_writers(lock: &LockRange) -> bool {
     }
 }
 
-/// What a request to a shard needs.
 pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
     match request {
         ShardRequest::Leases(_)
@@ -313,7 +310,6 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
     }
 }
 
-/// What a request to the coordinator needs.
 pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
     match request {
         CdcRequest::Run { operation, .. } => of_transaction(operation),

@@ -32,7 +32,6 @@ pub struct AccessWatch {
     cluster: ClusterClient,
     view: Arc<Mutex<AccessView>>,
     began: Instant,
-    /// The audit log of the process.
     pub audit: Arc<AuditLog>,
 }
 

@@ -14,9 +14,7 @@ use super::view::QuotaView;
 pub enum QuotaDemand {
     /// It adds new files or directories.
     Adds {
-        /// The directory that gets them.
         dir: InodeId,
-        /// What it adds.
         charge: QuotaCharge,
         /// Whether it may use the overdraft.
         rule: QuotaRule,
@@ -30,16 +28,13 @@ pub enum QuotaDemand {
     },
     /// It moves a file or a tree. Only quotas of one of both directories count.
     Moves {
-        /// The old name.
         source: EntryName,
-        /// The new name.
         target: EntryName,
         /// Whether both names change places.
         replace: Replace,
     },
 }
 
-/// The verdict on a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuotaVerdict {
     /// All quotas have room for the change.
@@ -92,7 +87,6 @@ impl QuotaDemand {
 }
 
 impl QuotaCheck {
-    /// Begins a check.
     pub const fn new(demand: QuotaDemand) -> Self {
         Self {
             demand,

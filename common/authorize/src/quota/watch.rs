@@ -40,7 +40,6 @@ struct WatchState {
 }
 
 impl QuotaWatch {
-    /// Watches the quotas of a cluster.
     pub fn new(cluster: ClusterClient) -> Self {
         Self {
             cluster,

@@ -33,7 +33,6 @@ pub struct Member {
     pub address: String,
     /// Groups that it replicates, with all their members.
     pub groups: Vec<(GroupId, Vec<NodeId>)>,
-    /// Disks that it serves.
     pub disks: Vec<DiskRegistration>,
     /// The drives under these disks.
     pub devices: Vec<(DiskId, DiskDevice)>,
@@ -60,7 +59,6 @@ impl Member {
 /// What a process reports with every heartbeat.
 #[derive(Clone, Debug, Default)]
 pub struct Condition {
-    /// Groups that it leads.
     pub leads: Vec<GroupId>,
     /// Space and errors of its disks.
     pub disks: Vec<DiskFigures>,
@@ -75,15 +73,12 @@ pub struct Condition {
 /// Why a process is no longer announced.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AnnounceEnd {
-    /// The process stops.
     #[error("the process stops")]
     Stopped,
     /// The program does not support the level of the cluster. The process has to end.
     #[error("{}", wrong_level(.program, *.level, .install))]
     WrongLevel {
-        /// This program.
         program: ProgramVersion,
-        /// The level of the cluster.
         level: FeatureLevel,
         /// A version that supports it.
         install: String,

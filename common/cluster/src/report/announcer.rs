@@ -30,7 +30,6 @@ pub enum AnnounceAction {
 /// What a heartbeat carries besides the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeartbeatExtra {
-    /// Nothing.
     None,
     /// The load, and the latencies of the disks. A later heartbeat makes up for a failed one.
     Statistics,

@@ -40,7 +40,6 @@ pub trait ClaimedDisks: fmt::Debug + Send + Sync {
 /// Where a process runs.
 #[derive(Clone, Debug, Default)]
 pub struct ProcessLocation {
-    /// The location of its directory.
     pub directory: LocationId,
     /// The address that it has bound for requests.
     pub listen: Option<SocketAddr>,

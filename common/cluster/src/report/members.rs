@@ -18,7 +18,6 @@ use crate::ClusterClient;
 const PERIOD: Duration = Duration::from_secs(1);
 /// Least time between equal reports.
 const AGAIN: Duration = Duration::from_secs(5);
-/// Timeout of a report.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Reports the memberships from `known` when they change, or a repeat is due, until `stop`.

@@ -12,7 +12,6 @@ use crate::{ClusterClient, GroupError};
 
 /// Time between reports.
 const PERIOD: Duration = Duration::from_secs(2);
-/// Timeout of a report.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Schemes in use since the last report.
@@ -40,7 +39,6 @@ impl SchemeNews {
         }
     }
 
-    /// Adds later news.
     fn extend(&mut self, later: Self) {
         if later.root.is_some() {
             *self = later;

@@ -13,7 +13,6 @@ use crate::ClusterClient;
 const PERIOD: Duration = Duration::from_millis(500);
 /// Time between reports while space is low.
 const AGAIN: Duration = Duration::from_secs(10);
-/// Timeout of a report.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Reports the space from `look` when its level changes, and repeats reports of low space, until

@@ -57,7 +57,6 @@ impl HttpLimits {
 /// Whether a connection has TLS. Every request has this extension.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UrlScheme {
-    /// With TLS.
     Https,
     /// In the clear.
     Http,
@@ -85,7 +84,6 @@ impl HttpServer {
         })
     }
 
-    /// The address of the server.
     pub const fn local_addr(&self) -> SocketAddr {
         self.local
     }

@@ -39,7 +39,6 @@ pub enum DataEvent {
     ScrubPeriod(Option<u64>),
     /// A shard has deleted a published snapshot.
     SnapshotDeleted {
-        /// Its directory.
         tree: InodeId,
         /// Its name. Only operators see it.
         name: crate::Name,
@@ -48,7 +47,6 @@ pub enum DataEvent {
     },
 }
 
-/// The damaged files of one shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardDamage {
     /// Files with an extent that has lost more blocks than it has parity.
@@ -87,7 +85,6 @@ pub struct DataStatus {
 pub enum RefusedWrite {
     /// Too few failure domains had room for the blocks of an extent.
     NoRoom {
-        /// The scheme of the extent.
         scheme: Scheme,
         /// Size of each block, in bytes.
         block_bytes: u64,

@@ -102,7 +102,6 @@ impl DiskFacts {
         self.has_moved_disks
     }
 
-    /// The cluster map.
     pub fn map(&self) -> &ClusterMap {
         &self.map
     }

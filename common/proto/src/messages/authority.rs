@@ -44,7 +44,6 @@ pub enum AuthorityRequest {
     },
 }
 
-/// Answers of the authority.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AuthorityReply {
     /// The current trust bundle and date.
@@ -84,9 +83,7 @@ impl fmt::Debug for PrivateKey {
 /// The newest certificate that the subject of a name is known to have stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownCertificate {
-    /// The name of the subject.
     pub name: String,
-    /// Which certificate it is.
     pub serial: CertificateSerial,
     /// The fingerprint of its authority.
     pub authority: Checksum,
@@ -120,7 +117,6 @@ impl From<&CertificateClaims> for KnownCertificate {
 pub struct CertificateList {
     /// In any order.
     pub known: Vec<KnownCertificate>,
-    /// All revocations.
     pub revoked: Revocations,
 }
 
@@ -131,7 +127,6 @@ pub enum CertificateChange {
     Note(KnownCertificate),
     /// Revokes all credentials of a name that were issued so far.
     Revoke {
-        /// The name of the subject.
         name: String,
         /// The wall clock of the operator, which has dated the credentials.
         now: Time,

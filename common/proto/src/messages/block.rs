@@ -11,9 +11,7 @@ pub enum BlockRequest {
     /// Stores a block, whose bytes are the payload. The block is durable before the answer.
     /// Succeeds if the block exists already. → `Written`
     Write {
-        /// Facts about the block.
         facts: BlockFacts,
-        /// Expiry of the capability.
         expiry: Time,
         capability: MacTag,
     },
@@ -61,10 +59,7 @@ pub enum BlockRequest {
     },
     /// Reported blocks that are really damaged, on all disks of the process. Servers only. →
     /// `Damaged`
-    Damaged {
-        /// One of its disks.
-        disk_id: DiskId,
-    },
+    Damaged { disk_id: DiskId },
     /// Returns the physical positions of blocks. Servers only. → `Positions`
     Locate {
         disk_id: DiskId,
@@ -100,11 +95,8 @@ pub enum BlockRequest {
 /// A certified order to write a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteOrder {
-    /// The block to store.
     pub facts: BlockFacts,
-    /// When the capability expires.
     pub expiry: Time,
-    /// The permission to write it.
     pub capability: MacTag,
 }
 
@@ -123,7 +115,6 @@ pub struct DamagedBlock {
 /// to the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum BlockRefusal {
-    /// No such block.
     #[error("no such block")]
     NotFound,
     /// The disk is not in this process.
@@ -141,22 +132,18 @@ pub enum BlockRefusal {
     /// The block was erased and cannot come back.
     #[error("the block was erased")]
     WasErased,
-    /// A range outside of the block.
     #[error("the range is outside of the block")]
     BadRange,
     /// Only the reserve of the disk is free.
     #[error("the disk is full")]
     NoSpace,
-    /// The disk failed.
     #[error("the disk failed: {0}")]
     DiskFailed(String),
-    /// The block on the disk is damaged.
     #[error("the block is damaged")]
     Damaged,
     /// Too many requests are waiting for this disk.
     #[error("the disk is overloaded")]
     Overloaded,
-    /// Only servers may send this request.
     #[error("only servers and holders of the cluster secret may send this request")]
     Forbidden,
     /// The message does not decode.
@@ -165,7 +152,6 @@ pub enum BlockRefusal {
     /// The disk reports that it cannot read the block. Only for `Check`.
     #[error("the disk cannot read the block")]
     Unreadable,
-    /// The program of the disk is too old for this request.
     #[error("the program of the disk is too old for this request")]
     Unsupported,
     /// The identity of the client has no right to this.
@@ -201,22 +187,22 @@ impl BlockRefusal {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BlockReply {
     /// Stored durably.
-    Written { proof: MacTag },
+    Written {
+        proof: MacTag,
+    },
     /// Pages. The reader must verify them, because the disk does not.
     Pages {
         /// One for each page of the payload.
         checksums: Vec<Checksum>,
     },
-    /// Gone.
-    Erased { proof: MacTag },
-    /// The block matches its checksums.
+    Erased {
+        proof: MacTag,
+    },
     Checked {
-        /// Checksum over all of it.
         checksum: Checksum,
         /// Its size in bytes.
         size: u64,
     },
-    /// Blocks of a disk.
     Blocks {
         /// In order: id and size in bytes.
         blocks: Vec<(BlockId, u64)>,

@@ -8,7 +8,6 @@ use crate::{
     InodeId, Name, NewAttributes, RequestId, ShardId, TransactionId, UnexpectedReply, XattrName,
 };
 
-/// A request to the CDC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CdcRequest {
     /// Runs a transaction to its end and answers with its outcome; a retry carries the same id and
@@ -38,11 +37,9 @@ pub enum CdcRequest {
     },
 }
 
-/// A directory entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct EntryName {
     pub dir: InodeId,
-    /// The name in it.
     pub name: Name,
 }
 
@@ -77,9 +74,7 @@ pub enum CdcOperation {
     },
     /// Renames across directories, and in one directory if the target is a directory. → `Done`
     Rename {
-        /// The old name.
         source: EntryName,
-        /// The new name.
         target: EntryName,
         /// What to do if the new name is taken: `Files` also replaces an empty directory by a
         /// directory.
@@ -129,20 +124,15 @@ impl CdcOperation {
     }
 }
 
-/// Answers of the CDC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CdcReply {
-    /// It happened.
     Done,
-    /// A directory was made.
     Made(InodeId),
-    /// The running transactions.
     Status(CdcStatus),
     /// A part of the state was checked.
     Fsck(CdcFsckPage),
 }
 
-/// What the CDC is doing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CdcStatus {
     /// Transactions under way, oldest first, at most `LIST_ENTRIES_MAX`.

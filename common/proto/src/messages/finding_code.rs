@@ -11,7 +11,6 @@ macro_rules! finding_codes {
         }
 
         impl FindingCode {
-            /// All codes.
             pub const ALL: &[Self] = &[$(Self::$code),*];
 
             /// Its name, on which programs may rely, and its effect.
@@ -35,7 +34,6 @@ finding_codes! {
     PlaceholderUnlocked("placeholder-unlocked") => "the name cannot be used",
     /// A directory miscounts its dentries or old versions.
     DirectoryCounts("directory-counts") => "rmdir may be refused or remove a full directory",
-    /// A removed directory has entries.
     DetachedWithEntries("detached-with-entries") => "files remain below a removed directory",
     /// A name owns a file that does not exist or is not published.
     NameWithoutFile("name-without-file") => "the content of this name is lost",
@@ -57,11 +55,8 @@ finding_codes! {
     BlockTwice("block-twice") => "erasing the block of one owner destroys data of the other",
     /// Garbage is stored under the id of another block.
     GarbageMisfiled("garbage-misfiled") => "its space is never freed",
-    /// The index from disks to files is wrong.
     DiskIndex("disk-index") => "repair and drain may miss this file",
-    /// The index of deadlines is wrong.
     DeadlineIndex("deadline-index") => "an expired file may never be collected",
-    /// The usage counters of a shard are wrong.
     UsageCounters("usage-counters") => "the shard reports wrong usage",
     /// The shard might assign a number twice.
     NumberReused("number-reused") => "new files may overwrite existing ones",
@@ -69,12 +64,9 @@ finding_codes! {
     FileWithoutName("file-without-name") => "its space is never freed",
     /// A file that several names own.
     FileWithSeveralNames("file-with-several-names") => "deleting one name would destroy the other",
-    /// A directory without a name.
     DirectoryWithoutName("directory-without-name") => "the files below it are unreachable",
-    /// A directory with several names.
     DirectoryWithSeveralNames("directory-with-several-names") =>
         "removing one name would break the other",
-    /// A directory stores a wrong parent.
     DirectoryParent("directory-parent") => "`..` and the inherited policies are wrong",
     /// The coordinator stores a wrong parent.
     CoordinatorParent("coordinator-parent") => "a rename may create a directory loop",

@@ -15,17 +15,11 @@ pub use super::finding_code::FindingCode;
 /// Damage with its location and fix.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Finding {
-    /// Kind of damage.
     pub code: FindingCode,
-    /// The damaged inode.
     pub inode: Option<InodeId>,
-    /// The damaged name.
     pub name: Option<EntryName>,
-    /// The damaged block.
     pub block: Option<BlockId>,
-    /// The damaged disk.
     pub disk_id: Option<DiskId>,
-    /// Description for people.
     pub detail: String,
     /// Steps of the fix, in order. Empty if only a person can fix it.
     pub fix: Vec<FixStep>,
@@ -45,35 +39,30 @@ impl Finding {
         }
     }
 
-    /// Adds an inode.
     #[must_use]
     pub fn with_inode(mut self, inode: InodeId) -> Self {
         self.inode = Some(inode);
         self
     }
 
-    /// Adds a name.
     #[must_use]
     pub fn with_name(mut self, dir: InodeId, name: Name) -> Self {
         self.name = Some(EntryName { dir, name });
         self
     }
 
-    /// Adds a block.
     #[must_use]
     pub fn with_block(mut self, block: BlockId) -> Self {
         self.block = Some(block);
         self
     }
 
-    /// Adds a disk.
     #[must_use]
     pub fn with_disk(mut self, disk_id: DiskId) -> Self {
         self.disk_id = Some(disk_id);
         self
     }
 
-    /// Adds a step of the fix.
     #[must_use]
     pub fn with_fix(mut self, step: FixStep) -> Self {
         self.fix.push(step);
@@ -81,7 +70,6 @@ impl Finding {
     }
 }
 
-/// A step of a fix.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum FixStep {
     /// A change by the shard that owns the inode or directory.
@@ -129,11 +117,7 @@ pub enum ShardFix {
     /// [`Self::Directory`]. → `Progress`
     DiskIndex { disk_id: DiskId, file: InodeId },
     /// Rewrites one entry of the index of deadlines. → `Done`
-    DeadlineIndex {
-        /// The deadline in the index.
-        deadline: Time,
-        file: InodeId,
-    },
+    DeadlineIndex { deadline: Time, file: InodeId },
     /// Sets the number of names that own a file. `owners` are all of them on this shard. Refused
     /// with `Changed` if one of them does not own it. → `Done`
     Owners {
@@ -160,32 +144,20 @@ pub enum ShardFix {
     },
     /// Recounts the whole shard, one part per request. The last part replaces the usage counters.
     /// Concurrent changes are included. → `Progress`
-    Recount {
-        shard: ShardId,
-        /// Whether to start again.
-        from: RecountFrom,
-    },
+    Recount { shard: ShardId, from: RecountFrom },
     /// Continues to recount a directory or file. Succeeds without a recount in progress. Refused
     /// with `Changed` during another recount, because a shard runs one at a time. → `Progress`
-    GoOn {
-        /// What is being counted.
-        inode: InodeId,
-    },
+    GoOn { inode: InodeId },
     /// Forgets the version of a child's last report, so that its next report counts. → `Done`
     ForgetReport {
         /// The directory that received the report.
         dir: InodeId,
-        /// The child that sent it.
         child: InodeId,
     },
     /// Makes a directory report to its parent again. → `Done`
     ReportAgain { dir: InodeId },
     /// Copies attributes of a file to its name, if both are on the same shard. → `Done`
-    Carry {
-        dir: InodeId,
-        /// The name in it.
-        name: Name,
-    },
+    Carry { dir: InodeId, name: Name },
     /// Ends a name or old version that owns an inode and must not. Destroys no inode. → `Done`
     EndName {
         /// The name or old version.
@@ -198,11 +170,7 @@ pub enum ShardFix {
     InodeDates { inode: InodeId },
     /// Moves the future dates of a name and its old versions to the present, and keeps their order.
     /// A name with many versions takes several requests. → `Progress`
-    NameDates {
-        dir: InodeId,
-        /// The name in it.
-        name: Name,
-    },
+    NameDates { dir: InodeId, name: Name },
     /// Replaces the references to a file with names in several directories. → `Done`
     References {
         file: InodeId,
@@ -220,7 +188,6 @@ pub enum ShardFix {
 }
 
 impl ShardFix {
-    /// The shard that executes the fix.
     pub const fn shard(&self) -> ShardId {
         match self {
             Self::Directory { dir }
@@ -289,7 +256,6 @@ pub enum NameEnd {
 /// Where a recount starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum RecountFrom {
-    /// At the beginning.
     Beginning,
     /// At the end of the last request.
     Here,
@@ -298,22 +264,11 @@ pub enum RecountFrom {
 /// Names a dentry or old version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum OwnerKey {
-    /// A current dentry.
-    Current {
-        name: EntryName,
-        /// Creation time of the name.
-        created: Time,
-    },
-    /// An old version.
-    OldVersion {
-        dir: InodeId,
-        /// The old version.
-        key: VersionKey,
-    },
+    Current { name: EntryName, created: Time },
+    OldVersion { dir: InodeId, key: VersionKey },
 }
 
 impl OwnerKey {
-    /// The directory of the name.
     pub const fn dir(&self) -> InodeId {
         match self {
             Self::Current { name, .. } => name.dir,
@@ -321,7 +276,6 @@ impl OwnerKey {
         }
     }
 
-    /// The name.
     pub const fn name(&self) -> &Name {
         match self {
             Self::Current { name, .. } => &name.name,
@@ -360,7 +314,6 @@ impl Claim {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HeldLock {
     pub name: EntryName,
-    /// The transaction that holds the lock.
     pub transaction: TransactionId,
 }
 
@@ -407,7 +360,6 @@ pub struct FsckPage {
     pub claims: Vec<Claim>,
     pub inodes: Vec<PresentInode>,
     pub locks: Vec<HeldLock>,
-    /// Blocks of files.
     pub blocks: Vec<(BlockId, InodeId)>,
     /// Where to continue. `None` at the end.
     pub next: Option<FsckCursor>,
@@ -419,7 +371,6 @@ pub struct FsckPage {
 /// Position of fsck in its check of tree totals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TreeCursor {
-    /// A directory of the shard.
     Directory(InodeId),
     /// The totals that a directory (first) stores for a child (second).
     Child(InodeId, InodeId),
@@ -431,7 +382,6 @@ pub struct ReportedTree {
     pub dir: InodeId,
     /// The parent that received the report.
     pub parent: InodeId,
-    /// The totals below it.
     pub totals: TreeTotals,
 }
 

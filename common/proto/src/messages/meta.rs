@@ -20,11 +20,7 @@ pub enum MetaRequest {
         group: Option<GroupId>,
     },
     /// Asks the leader to transfer leadership. `Replicas` shows whether it has. → `Done`
-    Transfer {
-        group: GroupId,
-        /// To whom.
-        to: NodeId,
-    },
+    Transfer { group: GroupId, to: NodeId },
     /// Asks the leader for one step of a membership change. Idempotent. → `Done` or `Waits`
     Change { group: GroupId, change: MemberStep },
     /// Returns whether a replica has ever run in the process's data directory. A registry process
@@ -80,7 +76,6 @@ pub enum MetaRequest {
     Capture {
         pin: u64,
         shard: ShardId,
-        /// The read.
         query: CaptureQuery,
     },
     /// Makes a shard server or coordinator fetch the cluster map and the settings now. → `Done`
@@ -120,10 +115,7 @@ pub enum RestoreStep {
         chunk: Bytes,
     },
     /// Completes the restore. The group serves requests again.
-    End {
-        /// How many.
-        parts: u32,
-    },
+    End { parts: u32 },
 }
 
 /// The progress of a group's restore.
@@ -133,16 +125,12 @@ pub enum RestoreState {
     Empty,
     /// No restore has started, and the group contains data.
     InUse,
-    /// A restore is in progress.
     Under {
-        /// Its name.
         restore: u64,
         /// The part that comes next.
         next: u32,
     },
-    /// The restore is complete.
     Done {
-        /// Its name.
         restore: u64,
     },
     /// This version cannot read the part. The state is unchanged.
@@ -155,14 +143,11 @@ pub struct PinnedGroup {
     pub group: GroupId,
     /// Term of the last applied entry.
     pub term: u64,
-    /// Index of that entry.
     pub index: u64,
 }
 
-/// A piece of a state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatePiece {
-    /// Its name.
     pub id: PieceId,
     /// Its bytes, a chunk as in [`crate::image`]; `None` if they are known.
     pub bytes: Option<Bytes>,
@@ -201,24 +186,19 @@ pub enum MemberStep {
     AddLearner(NodeId),
     /// Promotes a learner that has caught up, and optionally removes another voter.
     Promote {
-        /// The new voter.
         add: NodeId,
         /// The voter that it replaces, if any.
         remove: Option<NodeId>,
     },
-    /// Removes a member.
     Remove(NodeId),
     /// Finishes a change that was interrupted.
     Settle,
 }
 
-/// The status of one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaInfo {
     pub group: GroupId,
-    /// The term of Raft.
     pub term: u64,
-    /// Its leader, if known.
     pub leader: Option<NodeId>,
     /// Index of the last log entry.
     pub last_log: u64,
@@ -249,7 +229,6 @@ pub struct ReplicaProgress {
 /// Answers about replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MetaReply {
-    /// The request has succeeded.
     Done,
     /// In order of their groups.
     Replicas(Vec<ReplicaInfo>),
@@ -259,7 +238,6 @@ pub enum MetaReply {
     Standing(Standing),
     /// The pinned groups, in order.
     Pinned(Vec<PinnedGroup>),
-    /// A piece of a state.
     Piece(StatePiece),
     /// The progress of a group's restore.
     Restoring(RestoreState),
@@ -284,7 +262,6 @@ pub enum Wait {
     /// A learner is not up to date yet.
     #[error("{0} is catching up")]
     Behind(NodeId),
-    /// Not a member yet.
     #[error("{0} is not a member yet")]
     NotMember(NodeId),
     /// The new set of voters would have no reachable quorum.
@@ -295,7 +272,6 @@ pub enum Wait {
     TooMany,
 }
 
-/// One version of a group's membership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupMembers {
     pub group: GroupId,

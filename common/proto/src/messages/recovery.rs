@@ -12,11 +12,7 @@ use crate::{ClusterMap, GroupId, NodeId, Time};
 pub enum RecoveryStep {
     /// Reports the sender's address to a registry process while the registry has no quorum.
     /// → `Done`
-    Present {
-        /// The sender.
-        node: NodeId,
-        address: String,
-    },
+    Present { node: NodeId, address: String },
     /// Returns the replicas and reachable peers of the process. → `Survey`
     Survey,
     /// Stores the plan. The process executes it when it learns of the new generation. → `Done`
@@ -52,10 +48,8 @@ pub struct ReplicaSurvey {
     pub voters: Vec<Vec<NodeId>>,
 }
 
-/// What a recovery does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryPlan {
-    /// The new generation of the cluster.
     pub generation: ClusterGeneration,
     /// When the plan was made. The new groups skip all ids that were possible until then.
     pub time: Time,

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{GroupId, NodeId};
 
-/// Most troubles in one report.
 pub const TROUBLES_MAX: usize = 4096;
 
 /// The write position of a process's log store. A store that does not contain an earlier position
@@ -13,7 +12,6 @@ pub const TROUBLES_MAX: usize = 4096;
 pub struct StorePosition {
     /// The random number of the run of batches that contains the batch.
     pub run: u64,
-    /// The number of a synced batch.
     pub batch: u64,
 }
 
@@ -38,11 +36,9 @@ pub enum TroubleKind {
 pub struct ReplicaTrouble {
     pub group: GroupId,
     pub node: NodeId,
-    /// What is wrong.
     pub kind: TroubleKind,
 }
 
-/// The report of one process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaReport {
     /// The position of its log store. `None` leaves the known position as it is.

@@ -15,7 +15,6 @@ pub const SIGN_IN_CODE_MS: u64 = 10 * 60_000;
 pub const SESSION_MS: u64 = 12 * 3_600_000;
 /// Most sessions of one role, and most codes. A further one displaces another.
 pub const SESSIONS_MAX: usize = 256;
-/// Most tokens for metrics.
 pub const METRICS_TOKENS_MAX: usize = 64;
 /// Longest name of a token for metrics, in bytes.
 pub const TOKEN_NAME_BYTES_MAX: usize = 64;
@@ -30,7 +29,6 @@ pub enum DashboardRole {
 }
 
 impl DashboardRole {
-    /// The name in JSON.
     pub const fn name(self) -> &'static str {
         match self {
             Self::User => "user",
@@ -55,13 +53,11 @@ pub fn is_token_name(name: &str) -> bool {
 pub struct TokenHash(pub [u8; 32]);
 
 impl TokenHash {
-    /// Hashes a token.
     pub fn of_token(token: &str) -> Self {
         Self(Sha256::digest(token).into())
     }
 }
 
-/// What a token is good for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TokenKind {
     /// Starts a session, once.
@@ -78,7 +74,6 @@ pub enum TokenKind {
 /// What the registry knows about a token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenRecord {
-    /// What the token is good for.
     pub kind: TokenKind,
     /// The name of the credential that asked for the token, or for the code of this session.
     pub holder: String,
@@ -101,6 +96,5 @@ impl TokenRecord {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CodeExchange {
     pub code: TokenHash,
-    /// The new session.
     pub session: TokenHash,
 }

@@ -13,7 +13,6 @@ pub struct TreeSums {
     /// Files and symlinks.
     pub files: u64,
     pub directories: u64,
-    /// Bytes of files.
     pub bytes: u128,
     /// Bytes on disks, parity included.
     pub physical_bytes: u128,
@@ -22,7 +21,6 @@ pub struct TreeSums {
 /// Totals of current files and of old versions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeTotals {
-    /// Current files.
     pub current: TreeSums,
     /// Files that only old versions own. It includes everything in removed directories.
     pub old: TreeSums,
@@ -64,7 +62,6 @@ impl TreeSums {
 }
 
 impl TreeTotals {
-    /// Adds all sums.
     #[must_use]
     pub const fn plus(self, other: Self) -> Self {
         Self {

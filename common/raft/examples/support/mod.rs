@@ -4,7 +4,6 @@ use eggs_machine::{ApplyContext, Fault, Outcome, StateMachine, Store, Table, Tab
 
 const TABLE: Table = Table(16);
 
-/// Its tables.
 pub fn tables() -> Vec<TableSpec> {
     vec![TableSpec {
         table: TABLE,

@@ -31,11 +31,9 @@ use crate::storage::state::Raft;
 pub struct LeaderLease {
     /// Changes if another replica may have led since, or if a backup has replaced the state.
     pub epoch: (u64, u64),
-    /// End of the lease.
     pub until: std::time::Instant,
 }
 
-/// Lease state of one replica.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseState {
     /// One more than the term in which the core last confirmed a read.
@@ -50,7 +48,6 @@ pub(crate) struct LeaseState {
     leadership: Mutex<Option<(u64, Instant)>>,
 }
 
-/// What the core has published.
 #[derive(Clone, Copy, Debug)]
 struct PublishedMetrics {
     /// The term in which this replica leads, or `None` if it follows.

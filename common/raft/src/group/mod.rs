@@ -93,7 +93,6 @@ impl Replica {
             .await;
     }
 
-    /// True if this replica may campaign.
     pub(crate) fn may_campaign(&self) -> bool {
         self.quiesce_state.can_campaign() && self.is_participant() && !self.log.is_forked()
     }
@@ -112,17 +111,14 @@ impl Replica {
 /// The current leader, as far as this replica knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leadership {
-    /// The current Raft term.
     pub term: u64,
     /// The leader of this term, if known.
     pub leader: Option<NodeId>,
 }
 
-/// Status of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupStatus {
     pub group: GroupId,
-    /// The current Raft term.
     pub term: u64,
     /// The leader of this term, if known.
     pub leader: Option<NodeId>,
@@ -143,14 +139,12 @@ pub struct GroupStatus {
 type ServerWatch =
     openraft::type_config::alias::WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
 
-/// Watches the leadership of a group.
 pub struct LeaderWatch {
     metrics: ServerWatch,
     current: Leadership,
 }
 
 impl LeaderWatch {
-    /// The current leader.
     pub fn current(&self) -> Leadership {
         leadership_of(&self.metrics.borrow_watched())
     }
@@ -182,7 +176,6 @@ fn leadership_of(metrics: &RaftServerMetrics<TypeConfig>) -> Leadership {
 }
 
 impl Group {
-    /// The group's number.
     pub fn id(&self) -> GroupId {
         self.replica.group
     }
@@ -479,7 +472,6 @@ impl Group {
         }
     }
 
-    /// Watches the group's leadership.
     pub fn watch_leader(&self) -> LeaderWatch {
         let metrics = self.replica.raft.server_metrics();
         let current = leadership_of(&metrics.borrow_watched());

@@ -13,7 +13,6 @@ use crate::types::LogId;
 pub(crate) struct HistoryClaim {
     /// The last entry that the follower knows to be committed.
     pub(crate) committed: Option<LogId>,
-    /// Its last entry.
     pub(crate) last: LogId,
 }
 

@@ -31,7 +31,6 @@ impl StoreRuns {
         self.0.push(BatchRun { id, after });
     }
 
-    /// The position of a batch of the newest run.
     pub(crate) fn position(&self, batch: u64) -> Option<StorePosition> {
         let run = self.0.last()?.id;
         Some(StorePosition { run, batch })

@@ -14,7 +14,6 @@ use crate::types::LogId;
 /// Most terms that a log remembers.
 const TERMS_MAX: usize = 256;
 
-/// The entries of one term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct TermSpan {
     term: u64,

@@ -112,7 +112,6 @@ impl ResetWitness {
         self.state.lock().synced
     }
 
-    /// True if the store has been at this position.
     pub(crate) fn has_been_at(&self, position: StorePosition) -> bool {
         let state = self.state.lock();
         state.past.runs.contains(state.last, position)

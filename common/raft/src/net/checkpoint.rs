@@ -44,12 +44,10 @@ pub(crate) enum SendError {
     Fault(#[from] Fault),
 }
 
-/// The receiver of a checkpoint.
 pub(crate) struct CheckpointTarget {
     pub(crate) group: GroupId,
     pub(crate) peer: NodeId,
     pub(crate) transport: Arc<dyn Transport>,
-    /// The log of the sender.
     pub(crate) log: GroupLog,
 }
 

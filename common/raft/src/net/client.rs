@@ -62,7 +62,6 @@ impl PeerChannels {
         self.channel_in(&self.channels, peer)
     }
 
-    /// The channel for read indexes.
     pub(crate) fn read_channel(&self, peer: NodeId) -> PeerChannel {
         self.channel_in(&self.read_channels, peer)
     }
@@ -103,7 +102,6 @@ pub(crate) struct GroupNetwork {
     pub(crate) announced: BTreeMap<u64, Arc<AnnouncedCommit>>,
 }
 
-/// One group's client to one peer.
 pub(crate) struct PeerClient {
     net: GroupNetwork,
     target: u64,

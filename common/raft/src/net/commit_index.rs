@@ -90,7 +90,6 @@ impl CommitDelay {
         Box::pin(held)
     }
 
-    /// The next message to send.
     async fn next_message<S>(&self, input: &mut Fuse<S>) -> Option<AppendRequest>
     where
         S: Stream<Item = AppendRequest> + Unpin,

@@ -15,12 +15,10 @@ use tokio::time::Instant;
 
 use crate::Timing;
 
-/// Reachability of one peer.
 #[derive(Debug)]
 pub(crate) struct PeerReachability {
     /// The leader stops its messages after this time without a response.
     timeout: Duration,
-    /// Length of the pause.
     silence: Duration,
     /// Send time of the first request without a response since the last response.
     unanswered: Mutex<Option<Instant>>,
@@ -38,7 +36,6 @@ impl PeerReachability {
         }
     }
 
-    /// The peer has responded.
     pub(crate) fn record_response(&self) {
         *self.unanswered.lock() = None;
     }

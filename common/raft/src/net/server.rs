@@ -80,7 +80,6 @@ impl PeerServer {
         self.replicas.insert(replica.group, served);
     }
 
-    /// Answers all requests of a frame.
     pub(crate) async fn answer_frame(&self, body: &[u8], payload: &[u8]) -> Bytes {
         let requests = match wire::decode_requests(self.monitor.node, body) {
             Ok(requests) => requests,

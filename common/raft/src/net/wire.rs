@@ -28,7 +28,6 @@ use crate::types::{LogId, SnapshotMeta, TypeConfig, Vote};
 /// requests and responses go to the end of their enums instead. The golden file `raft.txt` shows
 /// whether a new version of openraft encodes its messages as before.
 const WIRE_VERSION: u8 = 3;
-/// Maximum number of requests in one frame.
 pub(crate) const FRAME_REQUESTS_MAX: usize = 1024;
 
 /// A request of one replica to another of the same group.
@@ -39,7 +38,6 @@ pub(crate) enum PeerRequest {
     PreVote(VoteRequest<TypeConfig>),
     Transfer(TransferLeaderRequest<TypeConfig>),
     Checkpoint(CheckpointPart),
-    /// The read index, requested by a follower.
     ReadIndex,
     Quiesce(QuiesceRequest),
     /// Addressed to a process instead of a replica, with the group [`PROBE_GROUP`].
@@ -66,7 +64,6 @@ pub(crate) const PROBE_GROUP: GroupId = GroupId(u16::MAX);
 /// Asks a follower to quiesce.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct QuiesceRequest {
-    /// The leader's vote.
     pub(crate) vote: Vote,
     /// The leader's last entry, which it has applied.
     pub(crate) last_log: LogId,
@@ -94,7 +91,6 @@ pub(crate) struct ProbeResponse {
 /// One part of a checkpoint. The chunk itself is the payload.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct CheckpointPart {
-    /// Identifies the transfer.
     pub(crate) transfer: u64,
     /// Number of the chunk, from zero.
     pub(crate) sequence: u32,
@@ -109,7 +105,6 @@ pub(crate) struct CheckpointEnd {
     pub(crate) meta: SnapshotMeta,
 }
 
-/// The response of a replica.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum PeerResponse {
     Append(AppendEntriesResponse<TypeConfig>),

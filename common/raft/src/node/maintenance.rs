@@ -24,7 +24,6 @@ use crate::storage::state::CompactionPolicy;
 const ROUND: Duration = Duration::from_secs(1);
 /// A node must be up to date for this long before it gets its groups back.
 const UP_TO_DATE_FOR: Duration = Duration::from_secs(10);
-/// Leadership transfers per round.
 const TRANSFERS_PER_ROUND: usize = 4;
 /// Entries that remain after a purge because of the log's size.
 const KEPT_ENTRIES_WHEN_LARGE: u64 = 64;
@@ -160,7 +159,6 @@ async fn limit_log(node: &NodeInner, group: &Group, large_log_bytes: u64, budget
     }
 }
 
-/// What to do with one log.
 #[derive(Debug, PartialEq, Eq)]
 struct LogMaintenance {
     checkpoint: bool,

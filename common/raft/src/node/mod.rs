@@ -43,7 +43,6 @@ use crate::{Group, GroupSpec, Limits, NodeConfig, StartError, Transport};
 /// Time limit for other nodes to take over leadership during a shutdown.
 const HANDOVER: Duration = Duration::from_millis(1500);
 
-/// All replicas of one process.
 pub struct Node {
     pub(crate) shared: Arc<NodeInner>,
     pub(crate) tasks: Vec<AbortHandle>,
@@ -91,7 +90,6 @@ impl Node {
         builder.start_node(groups).await
     }
 
-    /// The incarnation of this process.
     pub fn id(&self) -> NodeId {
         self.shared.node
     }

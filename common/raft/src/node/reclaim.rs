@@ -38,7 +38,6 @@ struct KnownMembership {
     node: NodeId,
     /// The newest membership that it knows to be committed.
     decided: Members,
-    /// The newest membership in its log.
     newest: Members,
     /// The membership version in which it is no member, as reported by other nodes.
     told: Option<u64>,

@@ -48,7 +48,6 @@ pub(crate) struct NodeBuilder {
     monitor: Arc<PeerMonitor>,
 }
 
-/// A group that has just started.
 struct StartedGroup {
     group: Group,
     notices: Arc<CommitNotices>,

@@ -14,7 +14,6 @@ pub(crate) enum ElectionPolicy {
     Campaign,
     /// Its leader seems dead and another replica is the preferred successor: it waits a short time.
     Defer,
-    /// It runs its election timer.
     RunTimer,
 }
 
@@ -22,7 +21,6 @@ pub(crate) enum ElectionPolicy {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaderView {
     pub(crate) term: u64,
-    /// Status of the leader's process.
     pub(crate) status: PeerStatus,
     /// The term in which this replica agreed to quiesce.
     pub(crate) quiesced_in: Option<u64>,

@@ -98,7 +98,6 @@ struct PeerChanges {
     returned: bool,
     /// At least one peer was alive before and is not alive now.
     left: bool,
-    /// Peers that have restarted.
     restarted: Vec<NodeId>,
 }
 

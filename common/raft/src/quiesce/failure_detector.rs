@@ -24,7 +24,6 @@ const SILENT_ROUND_TRIPS: u32 = 4;
 /// The tolerated silence grows to at most this multiple.
 pub(super) const BACKOFF_MAX: u32 = 8;
 
-/// Status of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PeerStatus {
     /// The peer has not answered yet, and had little time to.
@@ -35,10 +34,7 @@ pub(crate) enum PeerStatus {
         incarnation: u64,
     },
     /// The peer does not answer.
-    Suspect {
-        /// Duration of the suspicion.
-        since: Duration,
-    },
+    Suspect { since: Duration },
 }
 
 impl PeerStatus {
@@ -75,7 +71,6 @@ impl Detector {
         }
     }
 
-    /// Advances the clock.
     pub(crate) fn advance_clock(&mut self, now: Instant) {
         self.clock.advance_to(now);
     }

@@ -24,7 +24,6 @@ pub(crate) const PROBE_PERIOD_IN_DOUBT: Duration = Duration::from_millis(100);
 /// Maximum time that the detector counts between two checks.
 const STEP_MAX: Duration = Duration::from_millis(300);
 
-/// Monitors the peer processes.
 pub(crate) struct PeerMonitor {
     pub(crate) node: NodeId,
     /// Random number of this start of the process.
@@ -78,7 +77,6 @@ impl PeerMonitor {
         self.detector.lock()
     }
 
-    /// Status of a peer process.
     pub(crate) fn status(&self, peer: NodeId) -> PeerStatus {
         self.detector().status(peer)
     }

@@ -18,13 +18,11 @@ const RESTS_AFTER_MS: u64 = 3_000;
 /// Result of [`QuiesceState::record_request`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WakeResult {
-    /// The group was awake.
     Awake,
     /// The group was quiesced. Its leader may have no lease.
     Woken,
 }
 
-/// State as a follower.
 #[derive(Clone, Copy, Debug, Default)]
 struct FollowerState {
     /// The term in which it agreed to quiesce.
@@ -35,7 +33,6 @@ struct FollowerState {
     campaigned: Option<Instant>,
 }
 
-/// Quiescence state of one replica.
 #[derive(Debug)]
 pub(crate) struct QuiesceState {
     begin: Instant,
@@ -78,7 +75,6 @@ impl QuiesceState {
         u64::try_from(self.begin.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Records a request, and wakes the group.
     pub(crate) fn record_request(&self) -> WakeResult {
         // Store first, then check. `quiesce` does the same in reverse, so one of the two sees the
         // other.
@@ -204,7 +200,6 @@ impl QuiesceState {
         self.follower.lock().heard = Some((term, Instant::now()));
     }
 
-    /// The follower agrees to quiesce in this term.
     pub(crate) fn quiesce_follower(&self, term: u64) {
         self.follower.lock().quiesced_in = Some(term);
         self.begin_rest();

@@ -38,7 +38,6 @@ pub enum Rot {
 pub(super) struct Versions {
     /// Oldest first. Reads see the last one.
     pub(super) all: Vec<Arc<Data>>,
-    /// Index of the durable version.
     pub(super) durable: usize,
 }
 
@@ -105,7 +104,6 @@ pub struct Disk(Arc<Mutex<Inner>>);
 
 static DISKS: Mutex<BTreeMap<PathBuf, Disk>> = Mutex::new(BTreeMap::new());
 
-/// The disk of a directory.
 pub(crate) fn disk_at(dir: &Path) -> Disk {
     let mut disks = DISKS.lock();
     let disk = disks.entry(dir.to_path_buf());
@@ -131,7 +129,6 @@ impl Disk {
         })))
     }
 
-    /// Creates an empty disk for a directory.
     pub fn empty(dir: &Path, seed: u64) -> Self {
         let disk = Self::new(seed);
         let mut disks = DISKS.lock();
@@ -139,7 +136,6 @@ impl Disk {
         disk
     }
 
-    /// Removes the disk of a directory.
     pub fn forget(dir: &Path) {
         let mut disks = DISKS.lock();
         disks.remove(dir);
@@ -166,7 +162,6 @@ impl Disk {
         inner.crash_at = Some(inner.crossed + boundaries);
     }
 
-    /// Crashes now.
     pub fn crash(&self) {
         let mut inner = self.lock();
         inner.crashed = true;
@@ -207,7 +202,6 @@ impl Disk {
         DiskImage(self.lock().image.clone())
     }
 
-    /// Restores a copy.
     pub fn put_back(&self, image: DiskImage) {
         self.lock().image = image.0;
     }
@@ -223,7 +217,6 @@ impl Disk {
     }
 }
 
-/// The content of a disk.
 #[derive(Clone)]
 pub struct DiskImage(pub(super) Image);
 

@@ -32,10 +32,14 @@ impl DigestRange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum SystemEntry {
     /// Compute a digest of a range of the state, as of this entry.
-    Digest { id: u64, range: DigestRange },
+    Digest {
+        id: u64,
+        range: DigestRange,
+    },
     /// Begin to restore the empty group from a backup.
-    RestoreBegin { restore: u64 },
-    /// Restore the next rows.
+    RestoreBegin {
+        restore: u64,
+    },
     RestorePart {
         restore: u64,
         sequence: u32,
@@ -43,10 +47,14 @@ pub(crate) enum SystemEntry {
         now: Time,
         chunk: Bytes,
     },
-    /// The restore is complete.
-    RestoreEnd { restore: u64, parts: u32 },
+    RestoreEnd {
+        restore: u64,
+        parts: u32,
+    },
     /// The group is bootstrapped anew: skip the ids that its lost majority may have given out.
-    SkipIds { now: Time },
+    SkipIds {
+        now: Time,
+    },
 }
 
 impl SystemEntry {

@@ -8,7 +8,6 @@ use eggs_raft::sim::{Bug, plant};
 
 use crate::run::{Stats, run};
 
-/// The test that a child runs.
 const TEST: &str = "child::one_seed";
 const DONE: &str = "seed done: ";
 const WRONG: &str = "seed wrong: ";

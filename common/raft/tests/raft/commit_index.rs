@@ -13,7 +13,6 @@ const RARELY: Timing = Timing {
     election_ms_min: 3_000,
     election_ms_max: 5_000,
 };
-/// Number of consecutive changes.
 const CHANGES: u64 = 200;
 /// Interval of the probes between two processes.
 const PULSE: Duration = Duration::from_millis(100);

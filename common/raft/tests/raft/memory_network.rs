@@ -28,7 +28,6 @@ impl MemoryNetwork {
         f(&mut self.inner.lock())
     }
 
-    /// The transport of one node.
     pub fn transport(&self, from: NodeId) -> Arc<dyn Transport> {
         Arc::new(MemoryTransport {
             from,
@@ -41,12 +40,10 @@ impl MemoryNetwork {
         self.with(|inner| inner.nodes.insert(node.id(), Arc::downgrade(node)));
     }
 
-    /// The reachable nodes.
     pub fn nodes(&self) -> Vec<Arc<Node>> {
         self.with(|inner| inner.nodes.values().filter_map(Weak::upgrade).collect())
     }
 
-    /// Makes a node unreachable.
     pub fn detach(&self, node: NodeId) {
         self.with(|inner| inner.nodes.remove(&node));
     }
@@ -61,7 +58,6 @@ impl MemoryNetwork {
         self.with(|inner| inner.cut.insert((from, to)));
     }
 
-    /// Ends all cuts.
     pub fn heal(&self) {
         self.with(|inner| inner.cut.clear());
     }

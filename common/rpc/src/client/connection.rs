@@ -35,7 +35,6 @@ pub(super) struct ClientConnection {
     pass: Option<GatePass>,
 }
 
-/// A request to send.
 pub(super) struct CallRequest {
     pub(super) kind: MessageKind,
     pub(super) deadline: Instant,

@@ -54,7 +54,6 @@ struct ConnectionPool {
 /// The server that a request is meant for. Its certificate must also have the role for the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// Where it listens.
     pub address: SocketAddr,
     /// Its name; `None` if any replica will do.
     pub process: Option<NodeId>,
@@ -88,7 +87,6 @@ impl Target {
     }
 }
 
-/// Settings of all connections.
 struct ConnectionConfig {
     credentials: Credentials,
     program: String,

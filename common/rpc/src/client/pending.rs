@@ -33,7 +33,6 @@ struct PendingState {
 pub(super) struct PendingCalls(Mutex<PendingState>);
 
 impl PendingCalls {
-    /// Registers a request.
     pub(super) fn add_call(
         &self,
         parts: Option<Vec<BytesMut>>,

@@ -52,7 +52,6 @@ impl PooledConnection {
                 .is_current(&connection.server.verified_by)
     }
 
-    /// Returns the connection, if it is open.
     pub(super) fn get_open(&self) -> Option<Arc<ClientConnection>> {
         match &*self.state.lock() {
             ConnectionState::Open(connection) if self.is_usable(connection) => {

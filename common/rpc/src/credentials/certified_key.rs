@@ -59,7 +59,6 @@ impl CertifiedKey {
         })
     }
 
-    /// What the certificate says.
     pub const fn claims(&self) -> &CertificateClaims {
         &self.claims
     }
@@ -79,7 +78,6 @@ impl CertifiedKey {
         self.issue_claims(CertificateClaims::new(subject, self.trust(), clock::date()))
     }
 
-    /// Makes a new key, and certifies these claims for it.
     pub fn issue_claims(&self, claims: CertificateClaims) -> Result<Self, BadCredential> {
         let key = NewKey::generate();
         let signed = self.sign_claims(claims, &key.public)?;

@@ -6,32 +6,19 @@ use std::path::{Path, PathBuf};
 /// Why a secret file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
-    /// Reading the file failed.
     #[error("read secret file {path}: {source}")]
-    Read {
-        /// The file.
-        path: PathBuf,
-        /// The cause.
-        source: io::Error,
-    },
+    Read { path: PathBuf, source: io::Error },
     /// Users other than the owner may read the file.
     #[error("secret file {path} may be read by others (mode {mode:04o}): run `chmod 600 {path}`")]
-    Exposed {
-        /// The file.
-        path: PathBuf,
-        /// Its permission bits.
-        mode: u32,
-    },
+    Exposed { path: PathBuf, mode: u32 },
     /// The file does not contain the credential that is needed.
     #[error("secret file {path}: {problem}")]
     Malformed {
-        /// The file.
         path: PathBuf,
         problem: BadCredential,
     },
 }
 
-/// What is wrong with a credential.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadCredential {
     /// It cannot be parsed, or its parts do not fit together.
@@ -40,12 +27,10 @@ pub enum BadCredential {
     /// It cannot sign.
     #[error("only the cluster secret can issue credentials")]
     NoAuthority,
-    /// It belongs to another subject.
     #[error("this is the credential of {found}, but {needed} is needed")]
     OtherSubject {
         /// The name in the certificate.
         found: String,
-        /// What the program needs.
         needed: String,
     },
     /// The library has refused a key or a certificate.

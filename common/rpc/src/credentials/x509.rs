@@ -35,7 +35,6 @@ pub struct NewKey {
 }
 
 impl NewKey {
-    /// Makes a random key.
     pub fn generate() -> Self {
         let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256);
         let pair = pair.expect("the system has random numbers");

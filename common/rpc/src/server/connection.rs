@@ -55,7 +55,6 @@ struct ServerConnection<H> {
     stop: CancellationToken,
 }
 
-/// A request from the peer.
 struct ReceivedRequest {
     request: Request,
     /// Number of the request on its connection.

@@ -50,7 +50,6 @@ struct ServerState<H> {
     /// Of the connections of clients.
     protection: WireProtection,
     limits: ServerLimits,
-    /// The authenticated connections of clients.
     clients: ConnectionTable,
     /// Those of servers.
     servers: ConnectionTable,
@@ -115,7 +114,6 @@ impl<H: Handler> Server<H> {
         self
     }
 
-    /// Returns the listening address.
     pub const fn local_addr(&self) -> SocketAddr {
         self.local
     }

@@ -167,7 +167,6 @@ impl MemoryPermit {
     }
 }
 
-/// The memory of one server.
 #[derive(Debug)]
 pub(super) struct RequestMemory {
     arriving: MemoryHalf,

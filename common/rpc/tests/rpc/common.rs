@@ -112,7 +112,6 @@ impl Handler for Scripted {
     }
 }
 
-/// Returns this many bytes.
 pub fn made(len: usize) -> Bytes {
     (0..len).map(|at| (at * 13 + at / 256) as u8).collect()
 }
@@ -160,7 +159,6 @@ pub fn serve_clear(limits: ServerLimits) -> Running {
     )
 }
 
-/// Starts a server with these credentials.
 pub fn serve_as(own: Credentials) -> Running {
     start(
         LOCAL,
@@ -212,7 +210,6 @@ pub async fn ask(
         .await
 }
 
-/// Waits until the condition is true.
 pub async fn until(condition: impl Fn() -> bool) {
     let wait = async {
         while !condition() {

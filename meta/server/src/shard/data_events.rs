@@ -18,7 +18,6 @@ use tokio::sync::Notify;
 const PAUSE: Duration = Duration::from_secs(1);
 /// Most events that wait for the registry.
 const UNTOLD_MAX: usize = 4096;
-/// Timeout of a report.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What the registry has to learn about a change, depending on its result.

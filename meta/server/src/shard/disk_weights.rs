@@ -12,7 +12,6 @@ use eggs_shard::{DiskWatch, DiskWeights};
 
 /// The time between two requests. Latencies cover the last minute.
 const LOOK: Duration = Duration::from_secs(30);
-/// The timeout of a request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The weights of all disks in placement. All clones see the same.
@@ -20,7 +19,6 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct CurrentWeights(Arc<ArcSwap<DiskWeights>>);
 
 impl CurrentWeights {
-    /// The last known weights.
     pub fn current(&self) -> Arc<DiskWeights> {
         self.0.load_full()
     }

@@ -38,7 +38,6 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(3);
 /// The records of this time share a log entry, because programs walk through many directories.
 const RECORD_DEFERRAL: Duration = Duration::from_millis(250);
 
-/// The leaders of all shards.
 pub(super) struct ShardLeaders(Arc<[Mutex<RunningLeader>]>);
 
 struct RunningLeader {

@@ -42,7 +42,6 @@ pub(super) struct ShardService {
     pub events: DataReporter,
     /// Shards that may have totals to report.
     pub changed: ChangedShards,
-    /// Quotas of directories.
     pub quotas: QuotaWatch,
     /// Retention policies and retention locks.
     pub retention: RetentionWatch,

@@ -42,7 +42,6 @@ pub const CLIENT: u64 = 4711;
 /// Enough for a busy machine; reached only by failures.
 pub const LONG: Duration = Duration::from_secs(60);
 
-/// The map that the registry serves.
 struct ServedMap {
     map: ClusterMap,
     identities: Vec<IssuedIdentity>,
@@ -148,7 +147,6 @@ impl Cluster {
         cluster
     }
 
-    /// A client with the credential of an identity.
     pub fn restricted(identity: ClientIdentity) -> Client {
         let credentials = test_cluster::restricted(identity);
         Client::new(credentials, "restricted", ClientLimits::default())

@@ -13,7 +13,6 @@ use eggs_proto::{AccessRight, AttributeChange, InodeId, Refusal, Time};
 use crate::cluster::{ATTRIBUTES, Cluster, at};
 use crate::identities::{BOUND, ROOT, create, identity, is_denied, query, switch};
 
-/// The old version that keeps an inode.
 async fn old_version(c: &Cluster, dir: InodeId, inode: InodeId) -> OldVersion {
     let asked = Q::Versions {
         dir,

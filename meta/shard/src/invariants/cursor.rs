@@ -12,7 +12,6 @@ use super::tally::InodeTally;
 use crate::records::ShardCounters;
 use crate::state::StateReader;
 
-/// The position of fsck.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct FsckPosition {
     /// Log time of the shard's last change when fsck began.
@@ -26,24 +25,36 @@ pub(super) struct FsckPosition {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum FsckStage {
     /// The next inode with any record, from this number on.
-    Inodes { from: u64 },
-    /// The rest of a large inode.
+    Inodes {
+        from: u64,
+    },
     LargeInode(Box<InodeProgress>),
     /// The index of deadlines, from a key on.
-    Deadlines { from: Vec<u8> },
-    /// The garbage.
-    Garbage { from: Vec<u8> },
+    Deadlines {
+        from: Vec<u8>,
+    },
+    Garbage {
+        from: Vec<u8>,
+    },
     /// The index of files by disk.
-    Disks { from: Vec<u8> },
+    Disks {
+        from: Vec<u8>,
+    },
     /// The lists of extents that share blocks.
-    Sharers { from: Vec<u8> },
-    /// The lists of drafts.
-    Drafts { from: Vec<u8> },
-    /// The index of names.
-    Names { from: Vec<u8> },
+    Sharers {
+        from: Vec<u8>,
+    },
+    Drafts {
+        from: Vec<u8>,
+    },
+    Names {
+        from: Vec<u8>,
+    },
     /// The snapshots, with the balance of references to frozen files so far.
-    Snapshots { from: Vec<u8>, unclaimed: i64 },
-    /// fsck is complete.
+    Snapshots {
+        from: Vec<u8>,
+        unclaimed: i64,
+    },
     End,
 }
 

@@ -67,7 +67,6 @@ fn check_by_pages(
     Ok(findings)
 }
 
-/// Checks one page of a shard.
 pub(crate) fn check_page(
     read: StateReader<'_>,
     after: Option<&FsckCursor>,

@@ -11,7 +11,6 @@ use crate::records::{DentryRecord, DentryTarget};
 /// The largest number of disks counted per file. Most files are on few.
 const DISKS_MAX: usize = 4096;
 
-/// The counts for one inode.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct InodeTally {
     pub(crate) entries: u64,

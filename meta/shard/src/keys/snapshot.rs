@@ -103,7 +103,6 @@ pub(crate) struct CopySeries {
 }
 
 impl CopySeries {
-    /// The prefix of its rows in a section.
     pub(crate) fn prefix(self, section: SnapshotSection) -> Vec<u8> {
         section.key(&[self.tree, self.source])
     }
@@ -127,7 +126,6 @@ impl CopySeries {
         key
     }
 
-    /// Key of an entry.
     pub(crate) fn entry(self, section: SnapshotSection, position: &[u8], first: u64) -> Vec<u8> {
         let mut key = self.bound(section, position);
         key.push(0);

@@ -12,7 +12,6 @@ use eggs_proto::{Growth, Refusal, server_change, snapshot_change, transient_writ
 /// The leader's decision about a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// Propose the change.
     Propose,
     /// Put a refusal into the log.
     RefuseInLog(Refusal),
@@ -49,7 +48,6 @@ pub fn admit_change(
 pub enum DuringBarrier {
     /// It proceeds: no snapshot shows it, or it answers the recall with which the hold begins.
     Proceeds,
-    /// It waits.
     Waits,
     /// It waits. If it began earlier, it ends before that recall, which has to find its draft or
     /// delegation. An edit that knows nothing of the cut must not change the pinned content.

@@ -35,7 +35,6 @@ const REQUESTS_PER_RECORD: u32 = 3;
 const QUIET_MIN: Duration = Duration::from_secs(5);
 const QUIET_MAX: Duration = Duration::from_secs(600);
 
-/// All leases of one shard.
 #[derive(Debug, Default)]
 pub struct Leases {
     /// The leadership in which the leases were granted. Another replica may have led since.
@@ -82,10 +81,8 @@ pub struct Turn {
     number: u64,
 }
 
-/// The outcome of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeOutcome {
-    /// The change was applied.
     Applied,
     /// The change will never be in the log.
     Dropped,
@@ -157,7 +154,6 @@ impl Leases {
         }
     }
 
-    /// Ends a change.
     pub fn end_change(&mut self, now: Instant, pending: Turn, outcome: ChangeOutcome) {
         for &dir in pending.touched.named() {
             if let Some(directory) = self.directories.get_mut(&dir) {

@@ -21,17 +21,14 @@ use crate::{DraftSubject, draft_owners, draft_terms, keys};
 #[derive(Clone, Copy)]
 pub struct ShardView<'a> {
     pub shard: ShardId,
-    /// Its state.
     pub store: &'a dyn StoreRead,
     /// Its steady time. An earlier time is safe: it only makes a request wait for an expired
     /// delegation.
     pub steady: Time,
 }
 
-/// The sender of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuerySender {
-    /// A peer of this role.
     Peer(PeerRole),
     /// The client that holds delegations under this number.
     Holder(u64),
@@ -40,7 +37,6 @@ pub enum QuerySender {
 }
 
 impl QuerySender {
-    /// The sender of a query with this route.
     pub const fn of_route(route: QueryRoute, origin: PeerRole) -> Self {
         match route {
             QueryRoute::Leader | QueryRoute::AnyReplica => Self::Peer(origin),

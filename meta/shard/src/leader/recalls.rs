@@ -27,7 +27,6 @@ const RECHECK: Duration = Duration::from_millis(50);
 /// The leader forgets an owner whose drafts no request has met for this time.
 const REMEMBERED: Duration = Duration::from_millis(2 * DRAFT_MS);
 
-/// What a request waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum WaitReason {
     /// This owner answers, or ends a draft.
@@ -36,7 +35,6 @@ pub(super) enum WaitReason {
     Recall(u64),
 }
 
-/// The recalls of one shard.
 #[derive(Debug, Default)]
 pub(super) struct RecallTable {
     owners: BTreeMap<u64, RecalledOwner>,
@@ -165,7 +163,6 @@ impl RecallTable {
         }
     }
 
-    /// Wakes all requests that wait for this.
     pub fn wake_waiters(&mut self, reason: WaitReason) {
         let all = (reason, RequestTicket(0))..=(reason, RequestTicket(u64::MAX));
         let tickets = self.parked.range(all).map(|(_, ticket)| *ticket);

@@ -27,13 +27,11 @@ use weight::DiskWeights;
 
 /// The requirements for the disks of an extent.
 pub(crate) struct PlacementRequest<'a> {
-    /// The requested storage class.
     pub(crate) class: StorageClass,
     /// Size of a block, in bytes.
     pub(crate) block_bytes: u64,
     /// Preferred disks.
     pub(crate) sticky: &'a [DiskId],
-    /// Excluded disks.
     pub(crate) exclude: &'a [DiskId],
     /// Failure domains that already hold blocks of the extent.
     pub(crate) occupied: &'a BTreeSet<FailureDomainId>,
@@ -41,7 +39,6 @@ pub(crate) struct PlacementRequest<'a> {
     pub(crate) usable: &'a dyn Fn(DiskId) -> bool,
     /// The largest free space of any disk.
     pub(crate) most_free: MostFree,
-    /// The weight of each disk.
     pub(crate) weights: &'a DiskWeights,
 }
 

@@ -29,7 +29,6 @@ const USUAL_US: u64 = 5_000;
 pub struct DiskWeight(u16);
 
 impl DiskWeight {
-    /// The full weight.
     pub const FULL: Self = Self(256);
     /// The smallest weight, a sixteenth.
     pub const LEAST: Self = Self(16);
@@ -76,7 +75,6 @@ impl DiskWeight {
 pub struct DiskWeights(BTreeMap<DiskId, DiskWeight>);
 
 impl DiskWeights {
-    /// All disks have their full weight.
     pub const ALL_FULL: Self = Self(BTreeMap::new());
 
     /// The listed disks have the smallest weight.

@@ -11,7 +11,6 @@ use crate::state::{KeyRange, StateReader, visit_range};
 /// The largest size of an inode number, in bytes.
 const ENTRY_BYTES: usize = 10;
 
-/// The smallest inode number of a kind.
 const fn first_inode(kind: InodeKind) -> InodeId {
     InodeId::new(kind, ShardId(0), 0)
 }

@@ -6,14 +6,12 @@ use eggs_proto::{InodeId, Refusal, XattrName};
 use crate::result::{OpReply, OpResult};
 use crate::state::StateReader;
 
-/// One extended attribute.
 pub(crate) fn get_xattr(read: StateReader<'_>, inode: InodeId, name: &XattrName) -> OpReply {
     check_exists(read, inode)?;
     let value = read.xattr(inode, name)?.ok_or(Refusal::NoAttribute)?;
     Ok(ShardReply::Xattr(value.0))
 }
 
-/// All extended attributes.
 pub(crate) fn list_xattrs(read: StateReader<'_>, inode: InodeId) -> OpReply {
     check_exists(read, inode)?;
     Ok(ShardReply::Xattrs(read.xattrs(inode)?))

@@ -40,12 +40,10 @@ pub struct CommonAttributes {
     pub(crate) created: FileTime,
 }
 
-/// An inode.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InodeRecord {
     /// A file or symlink.
     File(FileRecord),
-    /// A directory.
     Directory(DirectoryRecord),
 }
 
@@ -74,19 +72,16 @@ pub enum FileContent {
         /// Space that its blocks take on disks, in bytes.
         physical_bytes: u64,
     },
-    /// The target of a symlink.
     Target(#[serde(with = "serde_bytes")] Vec<u8>),
     /// All bytes of a small file (ADR 40). This saves a row. Queries show the content as one
     /// extent.
     Whole(#[serde(with = "serde_bytes")] Vec<u8>),
 }
 
-/// The stages of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FileLifecycle {
     /// A client writes the file, or the file waits for its destruction.
     Transient(TransientState),
-    /// The file has a name.
     Published {
         /// The number of dentries and owned versions on this shard that own the file. It is 0 if
         /// the owner is on another shard. It exceeds `links` by one between two steps of a rename
@@ -146,7 +141,6 @@ pub struct ReservedName {
     pub(crate) name: Name,
 }
 
-/// The state of a transient file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransientState {
     /// The time at which the file expires.
@@ -164,7 +158,6 @@ pub struct TransientState {
     pub(crate) draft: Option<Box<DraftTerms>>,
 }
 
-/// A directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DirectoryRecord {
     pub(crate) attributes: CommonAttributes,
@@ -177,7 +170,6 @@ pub struct DirectoryRecord {
     pub(crate) placeholders: u64,
     /// The number of free names that are reserved for transient files.
     pub(crate) reserved: u64,
-    /// The number of old versions.
     pub(crate) versions: u64,
     /// The transaction that created the directory; `None` if the shard has done so by itself.
     pub(crate) made_by: Option<TransactionId>,
@@ -215,7 +207,6 @@ pub struct DentryRecord {
 pub enum DentryTarget {
     /// No inode: a transaction has locked the free name.
     Placeholder,
-    /// This inode.
     Inode(InodeId),
     /// No inode: the name is reserved for this transient file. A transaction may have locked it as
     /// well.
@@ -224,7 +215,6 @@ pub enum DentryTarget {
     Reference(InodeId, ReferenceId),
 }
 
-/// The stored form of a dentry.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct DentryForm {
     target: DentryTarget,
@@ -285,7 +275,6 @@ pub enum LockedFor {
     Exchange,
 }
 
-/// An extent of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExtentRecord {
     pub(crate) extent: Extent,
@@ -510,7 +499,6 @@ fn check_mode(mode: u32) -> Result<(), Refusal> {
 }
 
 impl InodeRecord {
-    /// The attributes that all inodes have.
     pub(crate) fn common_mut(&mut self) -> &mut CommonAttributes {
         match self {
             Self::File(file) => &mut file.attributes,
@@ -672,7 +660,6 @@ impl TransientState {
 }
 
 impl DirectoryRecord {
-    /// A new directory.
     pub(crate) fn new(
         attributes: CommonAttributes,
         parent: InodeId,

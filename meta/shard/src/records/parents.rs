@@ -19,7 +19,6 @@ pub struct CountingParents {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LocalParent {
     pub(crate) dir: InodeId,
-    /// The number of dentries.
     pub(crate) current: u32,
     /// The number of owned versions.
     pub(crate) old: u32,

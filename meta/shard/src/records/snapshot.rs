@@ -15,7 +15,6 @@ use crate::keys::snapshot::CopySeries;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct CatalogRecord(pub(crate) SnapshotCatalog);
 
-/// A frozen inode.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FrozenRecord {
     /// Its source at the moment of the snapshot.
@@ -137,7 +136,6 @@ impl EntryRecord {
     }
 }
 
-/// The attributes of a frozen inode, from those of its source.
 pub(crate) const fn frozen_attributes(id: InodeId, source: Attributes) -> Attributes {
     Attributes {
         inode: id,

@@ -14,7 +14,6 @@ pub(super) const FOLLOWED_MAX: usize = 256;
 pub struct ForwardIndex(BTreeMap<InodeId, BTreeMap<ExtentFingerprint, BTreeSet<ExtentForward>>>);
 
 impl ForwardIndex {
-    /// Adds a forward.
     pub fn add(&mut self, forward: &ExtentForward) {
         for file in &forward.files {
             let of_file = self.0.entry(*file).or_default();

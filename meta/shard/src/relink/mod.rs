@@ -28,10 +28,8 @@ pub use forward_index::ForwardIndex;
 pub use plan::{RelinkPlan, RelinkStep};
 pub use survey::ShardSurvey;
 
-/// A block on a disk.
 pub type BlockPlace = (DiskId, BlockId);
 
-/// The checksums that the disks have recorded for blocks.
 pub type RecordedChecksums = BTreeMap<BlockPlace, Checksum>;
 
 /// All disks that the registry knows.
@@ -40,9 +38,7 @@ pub type KnownDisks = BTreeMap<DiskId, KnownDisk>;
 /// A disk that the registry knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KnownDisk {
-    /// Its failure domain.
     pub domain: FailureDomainId,
     pub class: StorageClass,
-    /// Whether it has listed its blocks.
     pub is_listed: bool,
 }

@@ -41,7 +41,6 @@ pub enum RelinkStep {
     /// The extent gets new blocks, with a copy of its bytes.
     Copy {
         file: InodeId,
-        /// The extent as it is.
         extent: Extent,
         /// Its bytes, in order.
         pieces: Vec<ContentPiece>,

@@ -80,7 +80,6 @@ impl BlockPool {
     }
 }
 
-/// The number of blocks that were found.
 pub(super) fn count_found(blocks: &[Option<FoundBlock>]) -> usize {
     blocks.iter().flatten().count()
 }

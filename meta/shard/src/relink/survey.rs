@@ -16,7 +16,6 @@ use crate::records::{ExtentRecord, GarbageRecord, InodeRecord, ShardCounters};
 /// The tables that a survey reads, in order.
 const TABLES: [Table; 4] = [keys::COUNTERS, keys::INODES, keys::EXTENTS, keys::GARBAGE];
 
-/// The size and the checksum of a block.
 pub(super) type BlockContent = (u64, Checksum);
 
 /// What names a block. An extent adopts blocks in this order, and never one of a file.

@@ -32,7 +32,6 @@ const SCHEMES: [Scheme; 3] = [
     Scheme { data: 4, parity: 2 },
 ];
 
-/// A stream and an offset in it.
 type StreamPosition = (u64, u64);
 
 struct RestoreBench {

@@ -12,7 +12,6 @@ use crate::records::{CommonAttributes, XattrRecord};
 use crate::result::OpResult;
 
 impl StateReader<'_> {
-    /// An ACL of an inode with this mode.
     pub(crate) fn acl(self, id: InodeId, mode: u32, kind: AclKind) -> Result<EncodedAcl, Fault> {
         let stored = kind
             .is_in(mode)

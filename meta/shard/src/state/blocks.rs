@@ -22,7 +22,6 @@ pub(crate) fn block_facts(layout: &ExtentLayout, block: &ExtentBlock) -> BlockFa
 }
 
 impl StateReader<'_> {
-    /// The garbage record of a block, if it has one.
     pub(crate) fn garbage(self, block: BlockId) -> Result<Option<GarbageRecord>, Fault> {
         self.get(keys::GARBAGE, &keys::garbage(block))
     }
@@ -35,7 +34,6 @@ impl StateReader<'_> {
 }
 
 impl ShardState<'_> {
-    /// Counts a relinked extent.
     pub(crate) fn count_relink(&mut self) -> Result<(), Fault> {
         let count = StoredNumber(self.read().relink_count()?.wrapping_add(1));
         self.put(keys::COUNTERS, keys::RELINKS, &count);

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use super::{ShardState, StateReader};
 use crate::keys;
 
-/// The delegation of a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DelegationRecord {
     pub(crate) holder: u64,

@@ -30,7 +30,6 @@ pub(crate) enum VersionOwnership {
 /// The current use of a name that a new entry wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NameOccupant {
-    /// The name refers to this inode.
     Inode(InodeId),
     /// A transient file has reserved the name.
     Writer,
@@ -52,7 +51,6 @@ impl StateReader<'_> {
         self.get(keys::DENTRIES, &key)
     }
 
-    /// An old version.
     pub(crate) fn version(
         self,
         dir: InodeId,

@@ -16,10 +16,8 @@ use crate::records::{FileRecord, InodeRecord};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DraftList(pub(crate) Vec<ListedDraft>);
 
-/// A draft in a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedDraft {
-    /// The hash of its name.
     pub(crate) hash: NameHash,
     pub(crate) draft: InodeId,
     pub(crate) owner: u64,

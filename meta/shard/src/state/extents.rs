@@ -68,7 +68,6 @@ impl StateReader<'_> {
 }
 
 impl ShardState<'_> {
-    /// Writes an extent.
     pub(crate) fn put_extent(&mut self, file: InodeId, record: &ExtentRecord) -> Result<(), Fault> {
         let old = self.read().extent(file, record.extent.offset)?;
         self.put_extent_over(file, old.as_ref(), record)
@@ -104,7 +103,6 @@ impl ShardState<'_> {
         Ok(())
     }
 
-    /// Removes an extent.
     pub(crate) fn remove_extent(&mut self, file: InodeId, offset: u64) -> Result<(), Fault> {
         let old = self.read().extent(file, offset)?;
         self.update_index(file, old.as_ref(), None)?;

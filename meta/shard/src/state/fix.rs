@@ -13,7 +13,6 @@ impl ShardState<'_> {
         self.store.delete(keys::DENTRIES, key);
     }
 
-    /// Sets how many blocks of a file are on a disk.
     pub(crate) fn set_disk_index(&mut self, disk_id: DiskId, file: InodeId, blocks: u64) {
         let key = keys::disk_file(disk_id, file);
         match blocks {

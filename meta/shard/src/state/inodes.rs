@@ -53,7 +53,6 @@ impl StateReader<'_> {
         }
     }
 
-    /// A directory of this shard.
     pub(crate) fn directory(self, id: InodeId) -> OpResult<DirectoryRecord> {
         self.check_changeable(id)?;
         if !id.is_directory() {
@@ -85,7 +84,6 @@ fn wrong_kind(id: InodeId) -> Fault {
 }
 
 impl ShardState<'_> {
-    /// Writes an inode.
     pub(crate) fn put_inode(&mut self, id: InodeId, record: &InodeRecord) -> Result<(), Fault> {
         let old = self.read().inode(id)?;
         self.put_over(id, old.as_ref(), record)
@@ -127,7 +125,6 @@ impl ShardState<'_> {
         self.put_inode(id, &InodeRecord::File(record))
     }
 
-    /// Writes a directory.
     pub(crate) fn put_directory(
         &mut self,
         id: InodeId,

@@ -17,7 +17,6 @@ use crate::records::{DirectoryRecord, InodeRecord};
 /// Entries of the ring. Successive changes of one directory share an entry.
 const SLOTS: u64 = if cfg!(test) { 4 } else { 4096 };
 
-/// The end of the journal.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct JournalHead {
     pub(crate) counts: ChangeCounts,

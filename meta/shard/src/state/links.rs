@@ -180,7 +180,6 @@ impl ShardState<'_> {
         Ok(())
     }
 
-    /// Marks a reference for a report to the shard of its file.
     fn mark_reference(&mut self, file: InodeId, reference: ReferenceId, change: NameChange) {
         let record = ReferenceRecord {
             named: change == NameChange::Restored,

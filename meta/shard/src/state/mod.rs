@@ -130,7 +130,6 @@ pub(crate) struct ShardState<'a> {
 }
 
 impl<'a> ShardState<'a> {
-    /// Begins a change.
     pub(crate) fn new(
         shard: ShardId,
         clocks: ApplyContext,

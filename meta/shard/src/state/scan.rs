@@ -28,7 +28,6 @@ impl KeyRange {
         Self::with_prefix(table, prefix, prefix.to_vec())
     }
 
-    /// All keys of a table.
     pub(crate) fn all(table: Table) -> Self {
         Self::starting_at(table, Vec::new())
     }
@@ -53,7 +52,6 @@ impl KeyRange {
         Ok(rows)
     }
 
-    /// All keys from `from` on.
     pub(crate) fn starting_at(table: Table, from: Vec<u8>) -> Self {
         Self {
             table,

@@ -45,7 +45,6 @@ pub(crate) struct ValueChange<T> {
 pub struct TreeRecord {
     /// Sums of the inodes that the shard counts itself.
     pub(crate) direct: TreeTotals,
-    /// Sums of the child records.
     pub(crate) children: TreeTotals,
     /// Log time of the last change. It shows fsck that changes have cancelled each other.
     pub(crate) changed: Time,
@@ -176,7 +175,6 @@ pub(crate) fn unit_sums(inode: InodeId) -> TreeTotals {
 }
 
 impl StateReader<'_> {
-    /// The sums of a directory.
     pub(crate) fn tree(self, dir: InodeId) -> Result<TreeRecord, Fault> {
         Ok(self
             .get(keys::TREES, &keys::inode(dir))?

@@ -26,10 +26,8 @@ use crate::result::OpResult;
 /// Most old versions that one discard reads.
 const SEARCH_ROWS_MAX: usize = 1 << 16;
 
-/// An old version of the name.
 pub(crate) type OldVersionRow = (VersionKey, VersionRecord);
 
-/// What a discard changes.
 pub(crate) struct DiscardPlan {
     pub(crate) target: DiscardTarget,
     /// The version that becomes the newest listed entry. It gets the name, unless a writer has

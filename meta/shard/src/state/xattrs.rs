@@ -10,7 +10,6 @@ use crate::records::XattrRecord;
 use crate::result::OpResult;
 
 impl StateReader<'_> {
-    /// One extended attribute.
     pub(crate) fn xattr(self, id: InodeId, name: &XattrName) -> Result<Option<XattrRecord>, Fault> {
         self.get(keys::XATTRS, &keys::xattr(id, name))
     }
@@ -76,7 +75,6 @@ impl ShardState<'_> {
         Ok(())
     }
 
-    /// Removes all extended attributes of an inode.
     pub(crate) fn remove_xattrs(&mut self, id: InodeId) -> Result<(), Fault> {
         if planted(Bug::XattrsOutliveInode) {
             return Ok(());

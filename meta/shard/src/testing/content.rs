@@ -10,7 +10,6 @@ use eggs_proto::{ExtentBody, ExtentLayout, InodeId, QuotaRule, Refusal, Scheme};
 
 use super::{Bench, NEW, ROOT, extent_request, name, proofs};
 
-/// A name in root.
 pub(crate) fn place(text: &str) -> EntryName {
     EntryName {
         dir: ROOT,
@@ -30,7 +29,6 @@ pub(crate) const fn commit(file: InodeId, change: ContentChange) -> CommitConten
     }
 }
 
-/// Replaces any content.
 pub(crate) const fn replace(content: NewContent, place: EntryName, keep: KeepOld) -> ContentChange {
     ContentChange::Replace {
         base: None,

@@ -30,7 +30,6 @@ use crate::state::{KeyRange, StateReader, TreeDirty, bytes_of};
 pub use round::{ROUND_MAX, ReportRound, RoundAction, RoundEvent, RoundResult};
 pub use schedule::{GATHER, GATHER_QUOTA, ReportSchedule};
 
-/// Pending work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TreeWork {
     /// Totals to report to parent directories. A file has one report for each of its watchers.

@@ -10,7 +10,6 @@ use eggs_proto::shard::{ReferenceReport, ReportReferences, SettleReferences, Sha
 /// **Invariant:** a report is settled only after the shard of the file has accepted it.
 #[derive(Debug)]
 pub(super) struct ReferenceRound {
-    /// The shard that reports.
     shard: ShardId,
     unsent: VecDeque<(ShardId, Vec<ReferenceReport>)>,
     /// The reports in the last request.

@@ -21,7 +21,6 @@ const _: () = assert!(ROUND_MAX <= LIST_ENTRIES_MAX as usize);
 pub enum RoundAction {
     /// Change a shard: [`RoundEvent::Changed`].
     Change(ShardId, ShardChange),
-    /// The round has ended.
     End(RoundResult),
 }
 
@@ -29,13 +28,11 @@ pub enum RoundAction {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant)] // handled at once
 pub enum RoundEvent {
-    /// The round begins.
     Begun,
     /// The reply of the shard. `None` if it refused the change or did not answer.
     Changed(Option<ShardReply>),
 }
 
-/// The result of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RoundResult {
     /// No work is left.
@@ -46,7 +43,6 @@ pub enum RoundResult {
     NoProgress,
 }
 
-/// One request of a round.
 #[derive(Debug)]
 enum RoundRequest {
     References,

@@ -62,7 +62,6 @@ impl ReportSchedule {
         changed
     }
 
-    /// Notes the result of a round.
     pub fn end_round(&mut self, shard: ShardId, result: RoundResult, now: Duration) {
         let pause = match (result, self.retries.get(&shard)) {
             (RoundResult::Done, _) => {

@@ -23,7 +23,6 @@ use crate::status::{
 
 type SharedContext = State<Arc<HttpContext>>;
 
-/// The routes of the status pages.
 pub(super) fn status_routes() -> Router<Arc<HttpContext>> {
     Router::new()
         .route("/api/v1/overview", get(get_overview))
@@ -35,7 +34,6 @@ pub(super) fn status_routes() -> Router<Arc<HttpContext>> {
         .route("/api/v1/samples", get(get_samples))
 }
 
-/// The routes for operators.
 pub(super) fn operator_routes(web: Arc<HttpContext>, dashboard: Arc<DashboardApi>) -> Router {
     Router::new()
         .route(&format!("{PREFIX}clients"), get(get_clients))

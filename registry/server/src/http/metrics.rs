@@ -37,7 +37,6 @@ eggs_obs::metric_table! {
 }
 
 impl RegistryMetrics {
-    /// Sets all gauges.
     pub(crate) fn update_gauges(&self, seen: &AppliedState) {
         let map = &seen.shared.view.map;
         self.epoch.set(to_gauge(map.epoch.0));

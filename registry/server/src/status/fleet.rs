@@ -244,7 +244,6 @@ impl<'a> HostFleet<'a> {
         BTreeMap::from([Severity::Ok, Severity::Degraded, Severity::Down].map(count))
     }
 
-    /// The host of each process.
     pub(super) fn host_links(&self) -> BTreeMap<NodeId, HostLink> {
         let mut links = BTreeMap::new();
         for host in &self.hosts {

@@ -5,12 +5,10 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// Rows of one page.
 pub(crate) const PAGE_ROWS: usize = 25;
 /// Most words of a filter that count.
 const WORDS_MAX: usize = 8;
 
-/// The query string of a list.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct ListQuery {
@@ -24,7 +22,6 @@ pub(crate) struct ListQuery {
     pub before: Option<u64>,
 }
 
-/// One page of a list.
 #[derive(Debug, Serialize)]
 pub(crate) struct ListPage<T> {
     /// Rows that match the filter, on all pages.

@@ -34,7 +34,6 @@ const OLD: Duration = Duration::from_secs(10);
 /// While the state is younger, a missing leader may only be handing over to the next.
 const HANDOVER: Duration = Duration::from_secs(5);
 
-/// The state that one replica has applied.
 pub(crate) struct AppliedState {
     pub cluster_name: String,
     pub node: NodeId,
@@ -70,7 +69,6 @@ pub(crate) struct StatusJson {
     totals: TotalsJson,
     /// The shards in order, the CDC, the registry.
     groups: Vec<GroupJson>,
-    /// Disks by failure domain.
     domains: Vec<DomainJson>,
     nodes: Vec<NodeJson>,
 }
@@ -142,7 +140,6 @@ impl AppliedState {
         spell_findings(findings, &self.shared.view.map)
     }
 
-    /// The health findings as JSON.
     pub(crate) fn health_json(&self) -> HealthJson {
         let health = self.health();
         HealthJson {

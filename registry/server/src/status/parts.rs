@@ -135,7 +135,6 @@ pub(super) const fn program_name(role: ProcessRole) -> &'static str {
     }
 }
 
-/// The stable name of a group's condition.
 pub(crate) const fn group_state_name(condition: GroupCondition) -> &'static str {
     match condition {
         GroupCondition::Healthy => "ok",

@@ -98,7 +98,6 @@ impl Replicas {
         running.task.await.unwrap().unwrap();
     }
 
-    /// The replicas that have ended by themselves.
     pub fn ended(&self) -> Vec<u32> {
         let ended = self.running.iter().filter(|(_, r)| r.task.is_finished());
         ended.map(|(id, _)| *id).collect()

@@ -185,7 +185,6 @@ fn finding_events(findings: &[HealthFinding], unseen: &mut UnseenConditions) -> 
     events
 }
 
-/// The event of a subject that is gone.
 fn departure_event(subject: EventSubject, noted: NotedCondition) -> NewEvent {
     let (kind, name) = match subject {
         EventSubject::Process(node) => (EventKind::Process, node.to_string()),

@@ -21,12 +21,10 @@ pub use detect::detect_events;
 
 /// Most events in the log. A new one then replaces the oldest.
 pub const EVENTS_MAX: u64 = 10_000;
-/// Most events of one command.
 pub(crate) const NEW_EVENTS_MAX: usize = 64;
 /// Longest text or detail of an event, in characters.
 const TEXT_CHARS_MAX: usize = 1000;
 
-/// What an event is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EventKind {
@@ -43,25 +41,20 @@ pub enum EventKind {
 /// One line of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterEvent {
-    /// What it is about.
     pub kind: EventKind,
     /// `Ok` for good news and for commands.
     pub severity: Severity,
-    /// The process that it concerns.
     pub node: Option<NodeId>,
-    /// What happened.
     pub text: String,
     /// More about it. The detail of a command may name identities and directories, so only
     /// operators may see it.
     pub detail: String,
 }
 
-/// An event in the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoggedEvent {
     /// When the registry logged it.
     pub time: Time,
-    /// What happened.
     pub event: ClusterEvent,
 }
 
@@ -72,7 +65,6 @@ impl Stored for LoggedEvent {
 /// An event that the leader proposes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewEvent {
-    /// What happened.
     pub event: ClusterEvent,
     /// The conditions after the event; `None` if the subject is gone. A command has none.
     pub conditions: Vec<(EventSubject, Option<NotedCondition>)>,
@@ -81,9 +73,7 @@ pub struct NewEvent {
 /// A thing whose changes are events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EventSubject {
-    /// A process.
     Process(NodeId),
-    /// A disk.
     Disk(DiskId),
     /// The findings of one health code, by the checksum of the code.
     Finding(Checksum),
@@ -92,20 +82,16 @@ pub enum EventSubject {
 /// The condition in which the log last saw a subject.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NotedCondition {
-    /// Of a process.
     Process {
         /// Whether it is silent.
         down: bool,
     },
-    /// Of a disk.
     Disk {
-        /// The process that serves it.
         node: NodeId,
         state: DiskState,
         /// Why it is not active.
         reason: Option<StateReason>,
     },
-    /// Of a health code.
     Finding {
         code: String,
         /// The severity of its worst finding.

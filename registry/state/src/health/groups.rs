@@ -17,7 +17,6 @@ pub enum GroupCondition {
     Healthy,
     /// The next failure costs the majority.
     AtRisk,
-    /// No replica leads.
     NoLeader,
     /// Too few replicas for a majority.
     NoQuorum,

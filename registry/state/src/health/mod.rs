@@ -75,7 +75,6 @@ pub const HEALTH_CODES: [&str; 42] = [
     "WRITES_REFUSED",
 ];
 
-/// Checks the whole cluster.
 pub fn check_health(view: &ClusterView) -> HealthReport<Remedy> {
     let mut findings = Vec::new();
     groups::check(view, &mut findings);

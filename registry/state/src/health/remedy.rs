@@ -5,13 +5,11 @@ use eggs_proto::NodeId;
 /// The next step of an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Remedy {
-    /// Start this process.
     StartProcess(NodeId),
     /// Start these processes, or recover without them if they are lost.
     RestoreQuorum(Vec<NodeId>),
     /// Add a process in place of this lost one.
     ReplaceProcess(NodeId),
-    /// Read the log of this process.
     ReadLog(NodeId),
     /// Look at the free space of this process.
     CheckSpace(NodeId),

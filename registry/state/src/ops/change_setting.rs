@@ -26,7 +26,6 @@ impl ApplyRequest for SettingChange {
     }
 }
 
-/// All settings of the cluster.
 pub fn read_settings(store: &dyn StoreRead) -> Result<ClusterSettings, Fault> {
     let known: Option<SettingsRecord> = tables::get(store, SETTINGS, ())?;
     Ok(known.unwrap_or_default().settings)

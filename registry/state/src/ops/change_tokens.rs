@@ -27,18 +27,14 @@ pub enum TokenChange {
     /// Adds a token. The leader has checked that the holder may have this kind.
     Issue {
         token: TokenHash,
-        /// What it is good for.
         kind: TokenKind,
         /// The name of the credential that asks for it.
         holder: String,
         /// When that credential was enrolled. A revoked one stays connected for a moment.
         enrolled: Time,
     },
-    /// Exchanges a code for a session.
     SignIn(CodeExchange),
-    /// Ends a session.
     SignOut(TokenHash),
-    /// Revokes the token for metrics that has this name.
     RevokeMetricsToken(String),
 }
 

@@ -91,7 +91,6 @@ pub(super) fn restore_identity(
     Ok(())
 }
 
-/// The record of an identity.
 pub(crate) fn find_record(
     store: &dyn StoreRead,
     name: &str,
@@ -100,7 +99,6 @@ pub(crate) fn find_record(
     Ok(known.filter(|known| known.issued.identity.name == name))
 }
 
-/// The key of an identity.
 pub(super) fn key_of(name: &str) -> Checksum {
     Checksum::of_block(name.as_bytes())
 }

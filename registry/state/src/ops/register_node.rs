@@ -67,7 +67,6 @@ fn check_registration(new: &RegisterNode) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The role of the processes that replicate a group.
 pub(super) fn role_of(group: GroupId) -> Result<ProcessRole, Refusal> {
     match (group.shard(), group) {
         (Some(_), _) => Ok(ProcessRole::Shard),

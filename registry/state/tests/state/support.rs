@@ -29,7 +29,6 @@ pub fn shard_node(index: u32) -> NodeId {
     NodeId::new(ProcessRole::Shard, index)
 }
 
-/// The HDD of a failure domain that has one.
 pub fn hdd(domain: u32) -> DiskId {
     DiskId(u64::from(domain) * 2)
 }

@@ -17,7 +17,6 @@ use parking_lot::Mutex;
 
 use crate::common::{Aligned, NOW, content, may_erase, may_write, refusal};
 
-/// What has been acknowledged.
 #[derive(Default)]
 struct Acknowledged {
     written: BTreeMap<BlockId, BlockFacts>,

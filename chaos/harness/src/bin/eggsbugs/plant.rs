@@ -10,7 +10,6 @@ use eggs_raft::bugs::Bug as RaftBug;
 pub struct PlantedBug {
     /// Name for `--only`.
     pub name: &'static str,
-    /// Description of the bug.
     pub what: &'static str,
     pub place: BugLocation,
     pub workload: &'static str,
@@ -20,12 +19,10 @@ pub struct PlantedBug {
     pub seconds: u64,
 }
 
-/// The component with the bug.
 #[derive(Clone, Copy)]
 pub enum BugLocation {
     /// State machines of the metadata servers.
     Machine(MachineBug),
-    /// Raft.
     Raft(RaftBug),
     /// Reads of the client library.
     Reader,

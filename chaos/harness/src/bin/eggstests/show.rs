@@ -4,7 +4,6 @@ use eggs_harness::check::{HistoryOutcome, HistoryVerdict};
 
 use crate::{UNDECIDED, VIOLATED};
 
-/// The exit code of an outcome.
 pub const fn code(outcome: HistoryOutcome) -> u8 {
     match outcome {
         HistoryOutcome::Sound => 0,
@@ -13,7 +12,6 @@ pub const fn code(outcome: HistoryOutcome) -> u8 {
     }
 }
 
-/// An outcome in a word.
 pub const fn word(outcome: HistoryOutcome) -> &'static str {
     match outcome {
         HistoryOutcome::Sound => "sound",
@@ -22,7 +20,6 @@ pub const fn word(outcome: HistoryOutcome) -> &'static str {
     }
 }
 
-/// Prints the findings.
 pub fn findings(verdict: &HistoryVerdict) {
     for finding in &verdict.findings {
         println!("{}:", finding.about);

@@ -14,7 +14,6 @@ use futures::future::try_join_all;
 /// Files that are moved, each by a client of its own.
 const TOKENS: u64 = 48;
 
-/// Their names.
 pub fn names() -> impl Iterator<Item = String> {
     (0..TOKENS).map(|token| format!("token-{token}"))
 }

@@ -299,7 +299,6 @@ impl Run {
         (real, expected)
     }
 
-    /// Destroys an expired file.
     pub(super) fn destroy(&mut self, file: InodeId) {
         loop {
             match self.cluster.change(DestroyTransient { file }) {

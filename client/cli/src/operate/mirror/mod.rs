@@ -167,7 +167,6 @@ impl From<MirrorError> for VerbFailure {
     }
 }
 
-/// A change of the target.
 #[derive(Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 enum TargetChange {

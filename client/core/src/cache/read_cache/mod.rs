@@ -20,12 +20,10 @@ use super::piece::{PieceRange, PieceState, if_present};
 use super::store::{PieceStore, SIZE_FILE, SIZES, StoreReason, provide_directory, to_time};
 use super::{CacheStatistics, ContentKey};
 
-/// The subdirectory of this format.
 const FORMAT_NAME: &str = "cache-2";
 /// Most bytes, and most pieces, that wait to be written. The cache drops further ones.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 const WAITING_MAX: usize = 4096;
-/// Most concurrent reads.
 const READS_MAX: usize = 16;
 /// A local disk that does not answer within this time is slower than the cluster.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);

@@ -35,7 +35,6 @@ const UNUSED: Duration = Duration::from_secs(300);
 /// Maximum number of disks to remember. With that many failures, the details no longer help.
 const REMEMBERED_MAX: usize = 4096;
 
-/// How a disk failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DiskFault {
     /// It was unreachable or did not answer in time.

@@ -249,7 +249,6 @@ impl DirectoryCache {
         }
     }
 
-    /// Drops a removed directory.
     pub(crate) fn forget_dir(&mut self, dir: InodeId) {
         if let Some(gone) = self.directories.remove(&dir) {
             self.names -= gone.names.len();

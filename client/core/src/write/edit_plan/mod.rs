@@ -123,7 +123,6 @@ impl EditPlan {
         }
     }
 
-    /// Most fragments of one region.
     fn fragments_max(&self) -> u64 {
         (FRAGMENTS_MAX / self.size.div_ceil(self.region_bytes).max(1)).max(2)
     }

@@ -6,7 +6,6 @@ use crate::settings::RateLimits;
 use crate::sign_in::TokenHash;
 use crate::{ClientIdentity, FeatureLevel, InodeId, QuotaLimits};
 
-/// Returns all settings of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetSettings;
 
@@ -22,7 +21,6 @@ pub struct SetQuota {
 /// registered process supports the new level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaiseLevel {
-    /// The new level.
     pub level: FeatureLevel,
 }
 
@@ -44,10 +42,8 @@ pub struct RenewIdentity {
     pub identity: ClientIdentity,
 }
 
-/// Revokes all credentials of an identity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RevokeIdentity {
-    /// The name of the identity.
     pub name: String,
 }
 
@@ -84,7 +80,6 @@ pub struct IssueMetricsToken {
     pub token: TokenHash,
 }
 
-/// Revokes the metrics token with this name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RevokeMetricsToken(pub String);
 

@@ -11,11 +11,9 @@ pub struct GetKeys {
     pub disks: Vec<DiskId>,
 }
 
-/// Sets the state of a disk for the operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetDiskState {
     pub disk_id: DiskId,
-    /// Its new state.
     pub state: DiskState,
 }
 
@@ -50,9 +48,7 @@ pub struct ListDamageReporters;
 pub struct DiskRegistration {
     /// Its name, from its label.
     pub disk_id: DiskId,
-    /// Its key, from its label.
     pub key: DiskKey,
-    /// Its failure domain.
     pub domain: FailureDomainId,
     pub class: StorageClass,
 }
@@ -67,7 +63,6 @@ pub struct DiskFigures {
     pub available_bytes: u64,
     /// Bytes of blocks.
     pub used_bytes: u64,
-    /// Number of blocks.
     pub blocks: u64,
     /// I/O errors since the process started.
     pub io_errors: u64,
@@ -78,7 +73,6 @@ pub struct DiskFigures {
 /// The latency of one kind of operation on a disk, over about the last minute.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Latency {
-    /// The number of operations.
     pub count: u32,
     /// The median, in microseconds.
     pub p50_us: u32,
@@ -113,7 +107,6 @@ pub enum StateReason {
 /// The latencies and errors of a disk, which the cluster map omits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskCondition {
-    /// The disk and its latencies.
     pub latencies: DiskLatencies,
     /// I/O errors since its process started.
     pub io_errors: u64,

@@ -12,7 +12,6 @@ pub const MIRROR_JOBS_MAX: usize = 256;
 /// Most schedules that the registry watches.
 pub const SCHEDULE_JOBS_MAX: usize = 1024;
 
-/// Identifies a scheduled job.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ScheduledJob {
     /// The directory with the snapshots.
@@ -24,7 +23,6 @@ pub struct ScheduledJob {
 /// What a scheduled job has to do with snapshots.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ScheduledJobKind {
-    /// A collector takes them.
     Schedule,
     /// `eggscli mirror` sends them.
     Mirror {
@@ -53,7 +51,6 @@ pub struct ScheduledJobProgress {
 /// Refused with `Invalid` if the target is no such label, or if there are too many scheduled jobs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportScheduledJob {
-    /// The scheduled job.
     pub job: ScheduledJob,
     /// `None` retires the scheduled job.
     pub progress: Option<ScheduledJobProgress>,
@@ -66,7 +63,6 @@ pub struct ListScheduledJobs;
 /// A scheduled job as the registry sees it now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduledJobStatus {
-    /// The scheduled job.
     pub job: ScheduledJob,
     /// The path of the directory at the last report.
     pub path: String,

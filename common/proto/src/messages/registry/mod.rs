@@ -125,7 +125,6 @@ macro_rules! registry_requests {
 macro_rules! define_requests {
     ($($list:tt)*) => {
         request_enum! {
-            /// Any request to the registry.
             RegistryRequest: TypedRequest -> RegistryReply;
             $($list)*
         }
@@ -136,7 +135,6 @@ registry_requests!(define_requests);
 
 macro_rules! define_replies {
     ($($kind:ident($value:ty),)*) => {
-        /// Any reply of the registry.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
         #[allow(clippy::large_enum_variant)] // lives only between the socket and its reader
         pub enum RegistryReply {

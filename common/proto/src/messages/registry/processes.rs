@@ -24,7 +24,6 @@ pub struct RegisterNode {
     pub address: String,
     /// Groups that it replicates, with all their members.
     pub groups: Vec<(GroupId, Vec<NodeId>)>,
-    /// Disks that it serves.
     pub disks: Vec<DiskRegistration>,
 }
 
@@ -80,7 +79,6 @@ impl From<ProcessReport> for Heartbeat {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessReport {
     pub node: NodeId,
-    /// Groups that it leads.
     pub leads: Vec<GroupId>,
     /// Space and errors of its disks.
     pub disks: Vec<DiskFigures>,
@@ -102,7 +100,6 @@ pub struct HeartbeatAck {
     pub epoch: Epoch,
     /// The current version of its fill levels.
     pub fill_epoch: Epoch,
-    /// The date of the cluster.
     pub date: Time,
     /// The checksum of the authority and the revocations.
     pub trust: Checksum,
@@ -147,7 +144,6 @@ pub struct RetireNode {
 pub enum Succession {
     /// The registry has accepted the process.
     Named {
-        /// Its new name.
         node: NodeId,
         /// The predecessors that it replaces in their groups, and that then retire. Ascending.
         places: Vec<NodeId>,
@@ -165,7 +161,6 @@ pub enum SuccessionWait {
     /// The other live replicas of a group are not a quorum.
     #[error("the other replicas of {0} do not form a live quorum")]
     NoMajority(GroupId),
-    /// Another replica of one of its groups is being rebuilt.
     #[error("{0} is being rebuilt, and one replica of a group is rebuilt at a time")]
     Rebuilding(NodeId),
     /// The process was rebuilt a short time ago.

@@ -13,7 +13,6 @@ use crate::{NodeId, Scheme, StorageClass};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportMembers {
     pub node: NodeId,
-    /// The groups that it replicates.
     pub groups: Vec<GroupMembers>,
 }
 
@@ -55,7 +54,6 @@ pub struct ReplaceSchemes(pub ReportSchemes);
 /// Reports a collector's progress, which the leader keeps in memory. Returns the state of all work.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportWork {
-    /// The collector.
     pub node: NodeId,
     /// Each kind once.
     pub progress: Vec<(WorkKind, WorkProgress)>,
@@ -76,7 +74,6 @@ pub struct ReportClock {
 /// What one replica of the registry knows about clocks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReading {
-    /// Its own clock.
     pub sample: ClockSample,
     /// The processes that have reported a wrong clock. Empty in the reply to [`ReportClock`].
     pub skewed: Vec<(NodeId, ClockSkew)>,
@@ -88,7 +85,6 @@ pub const SCHEMES_MAX: usize = 64;
 /// An erasure scheme on a storage class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SchemeInUse {
-    /// The storage class.
     pub class: StorageClass,
     /// The numbers of data and parity blocks.
     pub scheme: Scheme,
@@ -115,6 +111,5 @@ pub struct SpaceReport {
     pub level: SpaceLevel,
     /// Bytes that are left, the reserve included.
     pub available_bytes: u64,
-    /// Bytes of the disk.
     pub capacity_bytes: u64,
 }

@@ -21,7 +21,6 @@ pub struct GetMap {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetLastKnown;
 
-/// Returns the health findings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetHealth;
 
@@ -41,11 +40,9 @@ pub struct GetUpgradeStatus;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListLostProcesses;
 
-/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// The cluster is healthy.
     Ok,
     /// Redundancy is reduced; everything works.
     Degraded,
@@ -59,15 +56,12 @@ pub struct HealthFinding<R = String> {
     /// Stable code, as in `DISK_STALE`.
     pub code: String,
     pub severity: Severity,
-    /// What is wrong.
     pub what: String,
-    /// What it affects.
     pub affects: String,
     /// The next command to type.
     pub remedy: R,
 }
 
-/// The health of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthReport<R = String> {
     /// The worst of all findings.

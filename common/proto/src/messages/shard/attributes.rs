@@ -4,20 +4,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::{AttributeChange, InodeId, Policy, PolicyKind, XattrMode, XattrName};
 
-/// Changes attributes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetAttributes {
     pub inode: InodeId,
-    /// What to change.
     pub change: AttributeChange,
 }
 
-/// Sets an extended attribute.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetXattr {
     /// The inode, published or transient.
     pub inode: InodeId,
-    /// The name of the attribute.
     pub name: XattrName,
     /// Up to `XATTR_VALUE_BYTES_MAX` bytes.
     #[serde(with = "serde_bytes")]
@@ -30,7 +26,6 @@ pub struct SetXattr {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveXattr {
     pub inode: InodeId,
-    /// The name of the attribute.
     pub name: XattrName,
 }
 
@@ -45,6 +40,5 @@ pub struct SetPolicy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClearPolicy {
     pub dir: InodeId,
-    /// The kind of the policy.
     pub kind: PolicyKind,
 }

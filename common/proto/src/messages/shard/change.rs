@@ -24,7 +24,6 @@ use crate::snapshot::SnapshotInfo;
 use crate::tree::TreeReport;
 use crate::{Attributes, Cookie, InodeId, Time};
 
-/// A request for one kind of change.
 pub trait ChangeRequest: Into<ShardChange> {
     /// What the shard replies if it accepts the change.
     type Reply: Into<ShardReply> + TryFrom<ShardReply>;
@@ -123,7 +122,6 @@ macro_rules! shard_changes {
 macro_rules! define {
     ($($list:tt)*) => {
         request_enum! {
-            /// Any change of a shard.
             ShardChange: ChangeRequest -> ShardReply;
             $($list)*
         }

@@ -10,7 +10,6 @@ use crate::{BlockId, InodeId, MacTag, ReferenceId};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BeginCollect {
     pub dir: InodeId,
-    /// Which old version.
     pub key: VersionKey,
     /// The inode that the old version must refer to.
     pub inode: InodeId,
@@ -21,7 +20,6 @@ pub struct BeginCollect {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectVersion {
     pub dir: InodeId,
-    /// Which old version.
     pub key: VersionKey,
     /// The inode that the old version must refer to.
     pub inode: InodeId,
@@ -31,7 +29,6 @@ pub struct CollectVersion {
 /// without effect if it no longer exists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbortForeign {
-    /// The file.
     pub inode: InodeId,
 }
 
@@ -61,13 +58,11 @@ pub struct DestroyTransient {
 /// Reports blocks as erased.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GarbageErased {
-    /// The blocks, with their proofs.
     pub erased: Vec<ErasedBlock>,
     /// The last forward that the collector has stored on disks. The shard drops all up to it.
     pub forwarded: Option<BlockId>,
 }
 
-/// A block that has been erased.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErasedBlock {
     pub block: BlockId,

@@ -21,7 +21,6 @@ pub struct CommitContent {
     pub draft: Option<DraftAccess>,
     /// The client number with which the sender locks the turn.
     pub client: u64,
-    /// What happens to the content.
     pub change: ContentChange,
     /// The new time of the content; `None` for the time of this change.
     pub mtime: Option<FileTime>,
@@ -123,7 +122,6 @@ pub struct PageEdit {
     pub content: NewContent,
     /// The name under which the old content is kept as an old version.
     pub place: EntryName,
-    /// Whether it is kept.
     pub keep: KeepOld,
 }
 
@@ -131,7 +129,6 @@ pub struct PageEdit {
 /// for [`TRANSIENT_MS`](crate::TRANSIENT_MS).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeepOld {
-    /// Always.
     Always,
     /// If a snapshot or a backup may have the content, or the last old version is older than
     /// [`VERSION_MS_MIN`](crate::VERSION_MS_MIN). That time is longer for a file with many extents.
@@ -142,7 +139,6 @@ pub enum KeepOld {
 /// A transient file of the same shard. It is gone after its content has moved into another file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewContent {
-    /// The transient file.
     pub file: InodeId,
     pub cookie: Cookie,
     /// The part of its content that the client has not sent or certified yet.

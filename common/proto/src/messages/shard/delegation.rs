@@ -47,7 +47,6 @@ pub struct DelegationBatch {
     pub changes: Vec<DelegatedChange>,
     /// Directories of the holder. The shard skips those that are not made yet, or removed.
     pub directories: Vec<InodeId>,
-    /// What happens to their delegations.
     pub stage: DelegationStage,
 }
 
@@ -63,11 +62,9 @@ pub enum DelegationStage {
 /// A change that the holder of a delegation has made in its memory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DelegatedChange {
-    /// The delegated directory.
     pub dir: InodeId,
     /// The time that programs have seen on the directory since.
     pub time: FileTime,
-    /// What has happened.
     pub action: DelegatedAction,
 }
 
@@ -80,9 +77,7 @@ pub enum DelegatedAction {
     Unlink { name: Name },
     /// A file or symlink gets another name. A file that has this name becomes an old version.
     Rename {
-        /// The old name.
         source: Name,
-        /// The new name.
         target: Name,
         /// The inode of the old name.
         inode: InodeId,
@@ -95,11 +90,7 @@ pub enum DelegatedAction {
         attributes: NewAttributes,
     },
     /// An empty, delegated directory loses its name.
-    RemoveDirectory {
-        name: Name,
-        /// The directory.
-        inode: InodeId,
-    },
+    RemoveDirectory { name: Name, inode: InodeId },
     /// The directory itself gets other attributes.
     SetAttributes(AttributeChange),
 }
@@ -137,7 +128,6 @@ impl DelegatedChange {
         freed.into_iter().chain(taken)
     }
 
-    /// The directory that it makes.
     pub const fn made_directory(&self) -> Option<InodeId> {
         let DelegatedAction::MakeDirectory { reserved, .. } = &self.action else {
             return None;
@@ -145,7 +135,6 @@ impl DelegatedChange {
         Some(reserved.file.to_subdirectory())
     }
 
-    /// The directory that it removes.
     pub const fn removed_directory(&self) -> Option<InodeId> {
         let DelegatedAction::RemoveDirectory { inode, .. } = &self.action else {
             return None;

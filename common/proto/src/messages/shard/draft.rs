@@ -10,7 +10,6 @@ use super::NewContent;
 use crate::cdc::EntryName;
 use crate::{Cookie, FileTime, InodeId, NewAttributes, QuotaRule};
 
-/// How a draft ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DraftEnding {
     /// It gets its name, or becomes the content of the file that it replaces.
@@ -77,7 +76,6 @@ pub struct EndDraft {
     /// The draft.
     pub file: InodeId,
     pub cookie: Cookie,
-    /// What becomes of it.
     pub ending: DraftEnding,
     /// The name of a new file, for the holders of leases; `None` for a draft that replaces a file.
     /// Refused with `Changed` if the terms say otherwise.

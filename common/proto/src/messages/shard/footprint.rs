@@ -104,9 +104,7 @@ macro_rules! local_transaction {
 /// The directories whose entries or attributes a change may alter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Touched {
-    /// No directory.
     None,
-    /// One directory.
     One(InodeId),
     /// Several different directories.
     Many(Vec<InodeId>),
@@ -143,7 +141,6 @@ impl FromIterator<InodeId> for Touched {
 pub enum ChangeInput<'a> {
     /// The change never waits for a draft.
     Nothing,
-    /// One name of a directory.
     Entry(InodeId, &'a Name),
     /// Two names, each with its directory.
     Entries([(InodeId, &'a Name); 2]),
@@ -161,7 +158,6 @@ pub struct ChangeFootprint<'a> {
     /// The file or symlink that it may alter although the name stays. A draft alters the file that
     /// it replaces from the moment it is saved.
     pub file: Option<InodeId>,
-    /// What it reads.
     pub input: ChangeInput<'a>,
 }
 

@@ -34,14 +34,12 @@ pub struct AllowLongLeases {
 /// What a lease includes about the files of its directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LeaseDetail {
-    /// Their attributes.
     Attributes,
     /// Also the extents of small files. Restricted clients get none, because each file has its own
     /// permissions.
     Extents,
 }
 
-/// A lease of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
     /// Id of the lease, never 0. It stays the same while no other client could change the
@@ -50,21 +48,17 @@ pub struct Lease {
     /// Duration in milliseconds, from the moment of the request. The lease is a long one if this
     /// exceeds [`LEASE_MS`](crate::LEASE_MS).
     pub ms: u32,
-    /// Attributes of the directory.
     pub attributes: Attributes,
-    /// The names in the directory.
     pub names: LeasedNames,
     /// Its parent, if it has no policy and no retention lock of its own. That saves the query
     /// `Directory`. Restricted clients are not told.
     pub inherits_from: Option<InodeId>,
 }
 
-/// A name in a leased directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeasedName {
     pub name: Name,
     pub inode: InodeId,
-    /// Creation time of the name.
     pub created: Time,
     /// Present if the lease covers the file or symlink: it is on this shard, has no other name and
     /// no draft, and no change of it is under way.
@@ -80,7 +74,6 @@ pub struct LeasedFile {
     pub extents: Option<Vec<Extent>>,
 }
 
-/// The names that a lease covers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LeasedNames {
     /// The names that the client knows, including its own changes.

@@ -32,9 +32,7 @@ pub struct RemoveSubdirectory {
 /// Moves a file or symlink with one name into another directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveFile {
-    /// The old name.
     pub source: EntryName,
-    /// The new name.
     pub target: EntryName,
     /// What to do if the new name is taken. An exchange needs the coordinator.
     pub replace: Replace,

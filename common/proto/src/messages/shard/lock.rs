@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::InodeId;
 
-/// The kind of an advisory lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum LockKind {
     /// Excludes exclusive locks.
@@ -31,7 +30,6 @@ pub enum LockSpace {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LockRange {
     pub space: LockSpace,
-    /// The first byte.
     pub first: u64,
     /// The last byte, not before the first one.
     pub last: u64,
@@ -49,7 +47,6 @@ impl LockRange {
         }
     }
 
-    /// A lock of a whole file.
     pub const fn whole(space: LockSpace, kind: LockKind) -> Self {
         Self {
             space,

@@ -89,12 +89,10 @@ pub use write::{
     ShareExtents,
 };
 
-/// A request and the shard it is for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardCall {
     /// A process that does not host it answers `NotHosted`.
     pub shard: ShardId,
-    /// What is asked.
     pub request: ShardRequest,
 }
 
@@ -105,11 +103,9 @@ pub struct ShardCall {
 pub enum ShardRequest {
     /// A linearizable read.
     Query {
-        /// Which replica answers.
         route: QueryRoute,
         /// Where the file is, for the access check of a restricted client.
         place: Option<FilePlace>,
-        /// The read.
         query: ShardQuery,
     },
     /// A replicated change.
@@ -159,7 +155,6 @@ pub enum Urgency {
 /// Which replica answers a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum QueryRoute {
-    /// The leader.
     Leader,
     /// Any replica. A follower first asks the leader for a read index. Only the leader answers the
     /// queries of fsck.

@@ -21,7 +21,6 @@ pub enum Replace {
 pub struct VersionKey {
     /// The hash of the name, which is the primary sort key.
     pub hash: NameHash,
-    /// The name it had.
     pub name: Name,
     /// When the name was given.
     pub created: Time,
@@ -55,7 +54,6 @@ pub struct HardLink {
     pub dir: InodeId,
     /// A name that the file has.
     pub source: Name,
-    /// The new name.
     pub name: Name,
     /// Refuse with `Changed` unless `source` refers to this inode.
     pub file: InodeId,
@@ -68,9 +66,7 @@ pub struct HardLink {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenameDentry {
     pub dir: InodeId,
-    /// The old name.
     pub source: Name,
-    /// The new name.
     pub target: Name,
     /// What to do if it is taken. A directory in the way needs the CDC.
     pub replace: Replace,
@@ -81,7 +77,6 @@ pub struct RenameDentry {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UndeleteFile {
     pub dir: InodeId,
-    /// Which old version.
     pub key: VersionKey,
     /// The inode that the old version must refer to.
     pub inode: InodeId,

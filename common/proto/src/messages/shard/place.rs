@@ -32,7 +32,6 @@ pub enum InodeOwner {
 /// The holder and owner of an inode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeldInode {
-    /// What holds it.
     pub holder: InodeOwner,
     /// Its owner, group and mode; `None` if the shard has no such inode.
     pub ownership: Option<Ownership>,

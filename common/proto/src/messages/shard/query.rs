@@ -16,7 +16,6 @@ pub struct DirectoryCursor {
     pub name: Option<Name>,
 }
 
-/// Reads of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ShardQuery {
     /// The current dentry of a name. → `Dentry`
@@ -32,10 +31,7 @@ pub enum ShardQuery {
         limit: u32,
     },
     /// Target of a symlink. → `Target`
-    ReadLink {
-        /// The symlink.
-        inode: InodeId,
-    },
+    ReadLink { inode: InodeId },
     /// Extents from the one that holds byte `offset` on. → `Extents`
     Extents {
         file: InodeId,
@@ -100,17 +96,12 @@ pub enum ShardQuery {
     /// Resolves a path as far as this shard can: to the last name, to an inode that is not a
     /// directory, or to a directory of another shard. → `Walked`
     Walk {
-        /// Where to begin.
         dir: InodeId,
         /// 1 to `WALK_NAMES_MAX` names.
         names: Vec<Name>,
     },
     /// One extended attribute. → `Xattr`
-    GetXattr {
-        inode: InodeId,
-        /// The name of the attribute.
-        name: XattrName,
-    },
+    GetXattr { inode: InodeId, name: XattrName },
     /// All extended attributes, in order of their names. → `Xattrs`
     ListXattrs { inode: InodeId },
     /// Checks a part of the shard. → `Fsck`
@@ -153,10 +144,7 @@ pub enum ShardQuery {
         since: Option<u64>,
     },
     /// The snapshots and the schedule of a directory. → `Catalog`
-    Catalog {
-        /// The directory.
-        tree: InodeId,
-    },
+    Catalog { tree: InodeId },
     /// Directories of the shard that have snapshots or a schedule, by their ids. → `Inodes`
     VisitCatalogs {
         /// The last entry of the previous page.
@@ -182,7 +170,6 @@ pub enum ShardQuery {
         /// The smallest sort key that the page may have.
         #[serde(with = "serde_bytes")]
         from: Vec<u8>,
-        /// What the page has.
         selection: super::FrozenSelection,
     },
     /// The content on this shard that only snapshots hold. → `HeldSpace`

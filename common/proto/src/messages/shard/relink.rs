@@ -14,7 +14,6 @@ pub struct RelinkExtent {
     pub offset: u64,
     /// All blocks of the extent, as the sender saw them.
     pub seen: Vec<BlockId>,
-    /// Where the bytes are.
     pub content: FoundContent,
 }
 
@@ -24,7 +23,6 @@ pub enum FoundContent {
     /// In blocks that no other file names. All files that share the extent get them, too. If the
     /// encoding is new, only those get them that use no more of the extent than this file.
     Blocks {
-        /// The storage class.
         class: StorageClass,
         /// The erasure scheme and the size of stripes.
         layout: ExtentLayout,
@@ -34,11 +32,7 @@ pub enum FoundContent {
         owners: Vec<InodeId>,
     },
     /// In the only extent of a transient file, which is certified. This change removes it.
-    Copy {
-        /// The transient file.
-        scratch: InodeId,
-        cookie: Cookie,
-    },
+    Copy { scratch: InodeId, cookie: Cookie },
 }
 
 /// Adds blocks to the garbage that are on disks, but in no extent. A repeat does no harm.

@@ -77,7 +77,6 @@ pub struct MarkBlocks {
     pub offset: u64,
     /// Blocks that are corrupt or absent.
     pub damaged: Vec<BlockId>,
-    /// Blocks that are intact after all.
     pub intact: Vec<BlockId>,
 }
 
@@ -112,13 +111,11 @@ impl ContentPart {
 /// Whether a file has a current name, as far as its own shard knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FileStage {
-    /// It has one.
     Named,
     /// Only old versions own the file.
     Removed,
     /// The file has moved to a directory of another shard. Only that directory knows.
     Moved,
-    /// The file is a draft for this name.
     Draft(EntryName),
     /// Only snapshots hold the file.
     Held,

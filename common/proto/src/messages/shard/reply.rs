@@ -15,14 +15,11 @@ use crate::{
     NameHash, Policy, QuotaUse, ReferenceId, Refusal, Time, UnexpectedReply, Xattr,
 };
 
-/// Answers of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ShardReply {
     /// The change was applied.
     Done,
-    /// A current dentry.
     Dentry(Dentry),
-    /// Attributes.
     Attributes(Attributes),
     /// A page of a directory.
     Listing {
@@ -31,27 +28,21 @@ pub enum ShardReply {
         /// Whether there may be more.
         more: bool,
     },
-    /// A symlink's target.
     Target(#[serde(with = "serde_bytes")] Vec<u8>),
-    /// Extents of a file.
     Extents {
         /// In order.
         extents: Vec<Extent>,
-        /// Whether there are more.
         more: bool,
-        /// The content that they belong to.
         content: ContentStamp,
     },
     /// The parent, policies and state of a directory.
     Directory(DirectoryInfo),
-    /// Old versions.
     Versions {
         /// In order.
         versions: Vec<OldVersion>,
         /// Whether there may be more.
         more: bool,
     },
-    /// Transient files.
     Transients {
         /// In order.
         transients: Vec<TransientInfo>,
@@ -60,7 +51,6 @@ pub enum ShardReply {
         /// The shard's steady time, to compare the deadlines with.
         now: Time,
     },
-    /// Inode ids.
     Inodes {
         /// In order.
         inodes: Vec<InodeId>,
@@ -77,17 +67,13 @@ pub enum ShardReply {
         /// erases a block. If not all of them fit into the reply, it has no blocks.
         forwards: Vec<(crate::BlockId, crate::forward::ExtentForward)>,
     },
-    /// Counters.
     Usage(Usage),
     /// A transient file was started.
     Transient(NewTransient),
-    /// Blocks were allocated.
     Placed(Vec<PlacedBlock>),
-    /// A dentry was made.
     Published(NewDentry),
     /// Part of a longer job was done.
     Progress(JobProgress),
-    /// A dentry is locked.
     DentryLocked(LockedDentry),
     /// The dentries of a walk.
     Walked {
@@ -103,7 +89,6 @@ pub enum ShardReply {
     Reserved(Vec<(InodeId, Cookie)>),
     /// The value of an extended attribute.
     Xattr(#[serde(with = "serde_bytes")] Vec<u8>),
-    /// Extended attributes.
     Xattrs(Vec<Xattr>),
     /// A part of the shard was checked.
     Fsck(FsckPage),
@@ -129,19 +114,13 @@ pub enum ShardReply {
     Owners(FileOwners),
     /// A page of a directory in the order of names.
     Sorted(SortedPage),
-    /// Directories were delegated.
     Delegated(Vec<DelegatedDirectory>),
-    /// A snapshot has begun.
     Snapshot(Box<SnapshotInfo>),
-    /// Inodes were frozen.
     Frozen(Vec<InodeId>),
-    /// The snapshots of a directory.
     Catalog(SnapshotCatalog),
     /// Snapshots of which the shard keeps a part.
     Snapshots(Vec<SnapshotRange>),
-    /// Frozen inodes.
     FrozenInodes(Vec<FrozenInode>),
-    /// A page of a frozen directory.
     FrozenEntries(FrozenPage),
     /// The space that only snapshots hold.
     HeldSpace(HeldSpacePage),
@@ -153,13 +132,11 @@ pub enum ShardReply {
     Renamed(Option<NewDentry>),
     /// The directories above a directory.
     Ancestors(Ancestors),
-    /// Extents were preallocated.
     Preallocated(Vec<StartedFile>),
     /// The first leases of a request, as many as fit into a reply.
     ManyLeased(Vec<Option<Lease>>),
     /// The quiesced shards that a process leads.
     Quiet(Vec<super::QuietShard>),
-    /// A part of a directory.
     Images(DirectoryDifferences),
     /// The frozen files with some content.
     HoldingFiles(Vec<HoldingFile>),
@@ -210,7 +187,6 @@ variants! {
     Xattrs(Vec<Xattr>)
 }
 
-/// A new transient file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewTransient {
     pub file: InodeId,
@@ -225,10 +201,8 @@ pub struct StartedFile {
     pub blocks: Vec<PlacedBlock>,
 }
 
-/// A new dentry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewDentry {
-    /// The inode that it refers to.
     pub inode: InodeId,
     /// When it was made.
     pub created: Time,
@@ -237,11 +211,9 @@ pub struct NewDentry {
 /// The progress of a job that takes several requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobProgress {
-    /// Whether nothing is left.
     pub finished: bool,
 }
 
-/// A dentry that a transaction has locked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockedDentry {
     /// The inode that it refers to; `None` for a free name.
@@ -255,10 +227,8 @@ pub struct SharedExtents {
     pub end: u64,
 }
 
-/// A current dentry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dentry {
-    /// The inode that it refers to.
     pub inode: InodeId,
     /// When the name was given.
     pub created: Time,
@@ -266,7 +236,6 @@ pub struct Dentry {
     pub attributes: Option<Attributes>,
 }
 
-/// One entry of a listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListEntry {
     /// The hash of the name, which orders the listing.
@@ -286,18 +255,14 @@ pub struct DirectoryInfo {
     pub policies: Vec<Policy>,
     /// Whether it was removed and is now only an old version.
     pub removed: bool,
-    /// Number of old versions in it.
     pub versions: u64,
     /// Whether the directory itself has a retention lock, as far as the server has heard.
     pub has_retention_lock: bool,
-    /// Its access ACL.
     pub acl: crate::EncodedAcl,
 }
 
-/// An old version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OldVersion {
-    /// Its name.
     pub key: VersionKey,
     /// The date at which it was removed or replaced.
     pub removed: Time,
@@ -307,7 +272,6 @@ pub struct OldVersion {
     pub inode: InodeId,
     /// Whether collecting this old version also deletes the inode.
     pub owned: bool,
-    /// Whether it is being collected.
     pub collecting: bool,
     /// The reference that it holds to a file of another shard with names in several directories.
     pub reference: Option<ReferenceId>,
@@ -325,7 +289,6 @@ pub struct TransientInfo {
     pub size: u64,
     /// The name it was going to have.
     pub note: String,
-    /// Its name, if it is a draft.
     pub draft: Option<crate::cdc::EntryName>,
 }
 
@@ -347,7 +310,6 @@ pub struct PlacedBlock {
     /// Position in the extent.
     pub index: u8,
     pub facts: BlockFacts,
-    /// When the capability expires.
     pub expiry: Time,
     /// Permission to write it. All zero in the replicated reply: the leader signs on the way out.
     pub capability: MacTag,
@@ -359,9 +321,7 @@ pub struct Usage {
     /// Published files and symlinks, old versions included.
     pub files: u64,
     pub directories: u64,
-    /// Transient files.
     pub transients: u64,
-    /// Bytes of files.
     pub bytes: u64,
     /// Bytes on disks, parity included.
     pub physical_bytes: u64,

@@ -19,11 +19,8 @@ use crate::{Attributes, FileTime, InodeId, Name, Xattr};
 /// `TooManySnapshots`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BeginSnapshot {
-    /// The directory.
     pub tree: InodeId,
-    /// The name of the snapshot.
     pub name: Name,
-    /// What makes it.
     pub origin: SnapshotOrigin,
     /// The original, if a mirror has received the snapshot.
     pub copy_of: Option<SnapshotLineage>,
@@ -33,7 +30,6 @@ pub struct BeginSnapshot {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpdateSnapshot {
     pub snapshot: SnapshotId,
-    /// The change.
     pub update: SnapshotUpdate,
 }
 
@@ -42,7 +38,6 @@ pub struct UpdateSnapshot {
 pub enum SnapshotUpdate {
     /// Extends the deadline of an unfinished snapshot.
     Renew,
-    /// Shows the snapshot, which has these sums.
     Publish(TreeSums),
     /// Removes the snapshot. The collector then releases what it holds. Refused with `SnapshotBusy`
     /// while a mirror holds it, and with `Forbidden` if its origin protects it from this caller.
@@ -62,7 +57,6 @@ pub enum SnapshotUpdate {
 /// client is refused with `Forbidden`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleSnapshots {
-    /// The directory.
     pub tree: InodeId,
     pub schedule: Option<SnapshotSchedule>,
 }
@@ -111,7 +105,6 @@ pub struct RecordedEntry {
 /// What a name refers to at the moment of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EntryTarget {
-    /// The name is gone.
     Gone,
     /// A file or symlink on the shard of the directory.
     File(Box<InodeImage>),
@@ -123,7 +116,6 @@ pub enum EntryTarget {
 /// `Changed` if an inode has another digest, and with `NoSnapshot` if it is gone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreDigests {
-    /// The inodes and their digests.
     pub digests: Vec<(InodeId, MerkleDigest, DigestDetail)>,
 }
 
@@ -159,7 +151,6 @@ pub enum CaptureQuery {
 pub enum CaptureReply {
     /// The inodes, in the order of the query.
     Images(Vec<CapturedInode>),
-    /// A page of differences.
     Differences(DirectoryDifferences),
 }
 
@@ -177,7 +168,6 @@ pub struct DirectoryDifferences {
 /// A frozen inode with all that a copy of it needs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FrozenInode {
-    /// Its attributes, with its frozen number.
     pub attributes: Attributes,
     /// The inode that it is a copy of. Hard links have the same source.
     pub source: InodeId,
@@ -189,11 +179,9 @@ pub struct FrozenInode {
     pub detail: DigestDetail,
 }
 
-/// An entry of a frozen directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FrozenEntry {
     pub name: Name,
-    /// The frozen inode.
     pub inode: InodeId,
     /// What the shard of the directory tells about it.
     pub details: EntryDetails,
@@ -202,7 +190,6 @@ pub struct FrozenEntry {
 /// What a listing of a frozen directory has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FrozenSelection {
-    /// All entries.
     All,
     /// If this frozen directory is a copy of the same directory in a snapshot of the same tree, the
     /// page leaves out files that were recorded once for both. It must be on the same shard.
@@ -220,13 +207,11 @@ pub enum EntryDetails {
     Hashed {
         uid: u32,
         gid: u32,
-        /// Its modification time.
         mtime: FileTime,
         /// The `mode` of its attributes.
         mode: u32,
         digest: MerkleDigest,
     },
-    /// Everything.
     Whole(Box<FrozenInode>),
 }
 
@@ -255,7 +240,6 @@ pub struct HeldSpacePage {
 pub struct HoldingFile {
     /// The directory with the snapshots.
     pub tree: InodeId,
-    /// The frozen file.
     pub frozen: InodeId,
 }
 

@@ -11,7 +11,6 @@ use crate::{Attributes, InodeId, Name, XattrName};
 /// The names that a sorted listing includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NameScope {
-    /// The current names.
     Current,
     /// Also the names that have an old version of a file or symlink, owned or not.
     WithOld,
@@ -27,7 +26,6 @@ pub struct SortedListing {
     /// The smallest sort key that the page may have. At most `SORT_BOUND_BYTES_MAX` bytes.
     #[serde(with = "serde_bytes")]
     pub from: Vec<u8>,
-    /// The names to include.
     pub scope: NameScope,
     /// The extended attribute whose values the page includes.
     pub xattr: XattrName,
@@ -50,7 +48,6 @@ pub struct SortedEntry {
 /// A page of a sorted listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SortedPage {
-    /// The attributes of the directory itself.
     pub own: Attributes,
     /// The value of the extended attribute of the directory itself.
     #[serde(with = "serde_bytes")]
@@ -62,7 +59,6 @@ pub struct SortedPage {
 }
 
 impl SortedEntry {
-    /// Returns the sort key.
     pub fn sort_key(&self) -> Vec<u8> {
         let is_directory = self.dentry.is_some_and(|found| found.inode.is_directory());
         let suffix: &[u8] = if is_directory { b"/" } else { b"" };

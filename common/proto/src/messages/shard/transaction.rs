@@ -31,7 +31,6 @@ pub struct AttachDirectory {
     pub parent: InodeId,
     /// The name; must be free.
     pub name: Name,
-    /// The new directory.
     pub dir: InodeId,
     pub transaction: TransactionId,
 }
@@ -41,7 +40,6 @@ pub struct AttachDirectory {
 pub struct LockDentry {
     pub dir: InodeId,
     pub name: Name,
-    /// What it is locked for.
     pub purpose: LockPurpose,
     pub transaction: TransactionId,
 }
@@ -76,7 +74,6 @@ pub enum LockPurpose {
 pub struct ReleaseDentry {
     pub dir: InodeId,
     pub name: Name,
-    /// What becomes of the dentry.
     pub action: ReleaseAction,
     pub transaction: TransactionId,
 }
@@ -120,7 +117,6 @@ pub struct DetachDirectory {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettleDirectory {
     pub dir: InodeId,
-    /// What becomes of it.
     pub outcome: DirectoryOutcome,
     pub transaction: TransactionId,
 }
@@ -133,10 +129,7 @@ pub enum DirectoryOutcome {
     /// The directory is removed, and remains only as an old version.
     Removed,
     /// Attached to another parent. Also sent for a moved directory that was never detached.
-    Moved {
-        /// The new parent.
-        parent: InodeId,
-    },
+    Moved { parent: InodeId },
 }
 
 /// Bars a removed directory from being collected and from getting entries, until `SettleDirectory`.
@@ -151,9 +144,7 @@ pub struct ReviveDirectory {
 /// not being collected. A repeat succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockVersion {
-    /// The parent.
     pub dir: InodeId,
-    /// The name it gets.
     pub name: Name,
     /// Its old version, in the same directory.
     pub key: VersionKey,
@@ -166,12 +157,9 @@ pub struct LockVersion {
 /// effect if the lock was released.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreDentry {
-    /// The parent.
     pub dir: InodeId,
     pub name: Name,
-    /// Its old version.
     pub key: VersionKey,
-    /// The directory.
     pub inode: InodeId,
     pub transaction: TransactionId,
 }
@@ -194,7 +182,6 @@ pub struct SettleAbandoned {
     pub file: InodeId,
     /// The name under which it is to be kept.
     pub place: EntryName,
-    /// What happens to it.
     pub step: AbandonedStep,
 }
 

@@ -30,9 +30,7 @@ impl VersionKind {
 /// Which version id a delete marker has in S3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MarkerKind {
-    /// Its number.
     Numbered,
-    /// `null`.
     Null,
 }
 
@@ -54,7 +52,6 @@ pub struct MarkDeleted {
     pub name: Name,
     /// Refused with `Changed` unless the name refers to this file.
     pub expected: Option<crate::ExpectedFile>,
-    /// The kind of the marker.
     pub kind: MarkerKind,
 }
 

@@ -60,7 +60,6 @@ pub struct PreallocateExtents {
 /// reservation replaces the file's previous one. Refused with `Exists` if the name is taken.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReserveName {
-    /// The transient file.
     pub file: InodeId,
     pub cookie: Cookie,
     /// A directory of the same shard.
@@ -104,12 +103,10 @@ pub struct AddExtent {
     pub certify: Option<(u64, Vec<Option<MacTag>>)>,
 }
 
-/// A new extent in blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewExtent {
     /// Bytes of the file in it.
     pub size: u64,
-    /// The storage class.
     pub class: StorageClass,
     /// The erasure scheme and the size of stripes.
     pub layout: ExtentLayout,
@@ -135,7 +132,6 @@ impl NewExtent {
 /// Appends extents of another file without copying them: both files share the blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShareExtents {
-    /// The transient file.
     pub file: InodeId,
     pub cookie: Cookie,
     /// Must be the end of the file so far.

@@ -19,10 +19,8 @@ use crate::types::StoredMembership;
 
 /// Maximum number of voters of a group, also during a change.
 pub const VOTERS_MAX: usize = 9;
-/// Maximum number of learners of a group.
 pub const LEARNERS_MAX: usize = 4;
 
-/// The membership of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
     /// Index of its log entry; a larger one is newer. `None` if the group has no membership yet.
@@ -60,32 +58,23 @@ impl Members {
 pub enum ChangeError {
     /// Another replica leads, or there is no known leader.
     #[error("this replica does not lead")]
-    NotLeader {
-        /// The leader, if known.
-        leader: Option<NodeId>,
-    },
-    /// Another step is in progress.
+    NotLeader { leader: Option<NodeId> },
     #[error("another change of the members is under way")]
     Busy,
     /// The learner lacks too many entries to become a voter.
     #[error("{node} is not up to date yet")]
-    Behind {
-        /// The learner.
-        node: NodeId,
-    },
+    Behind { node: NodeId },
     /// The node must be a learner first.
     #[error("{0} is not a member")]
     NotMember(NodeId),
     /// Too few of the future voters are reachable.
     #[error("there would be no reachable majority without {0}")]
     NoMajority(NodeId),
-    /// The group would have too many members.
     #[error("there would be too many members")]
     TooMany,
     /// The step did not finish in time. It may still succeed.
     #[error("the deadline has passed")]
     Deadline,
-    /// The group has stopped on this node.
     #[error("the group has stopped")]
     Stopped,
 }
@@ -118,11 +107,9 @@ pub(crate) const FRESH: Duration = Duration::from_secs(2);
 pub(crate) enum ChangeStep {
     /// The membership is already as requested.
     Done,
-    /// Adds a learner.
     Learn(NodeId),
     /// Changes the voters, and leaves the joint configuration.
     Vote(BTreeSet<NodeId>),
-    /// Removes a learner.
     Forget(NodeId),
     /// Transfers leadership first, to a voter that stays.
     HandOver(NodeId),
@@ -151,7 +138,6 @@ impl ChangeContext {
         matched.min().unwrap_or(Some(self.last_log))
     }
 
-    /// Decides on a step.
     pub(crate) fn decide_step(&self, change: MemberStep) -> Result<ChangeStep, ChangeError> {
         let members = &self.members;
         if members.is_joint() && !matches!(change, MemberStep::Settle) {

@@ -78,7 +78,6 @@ impl Proposer {
         answer
     }
 
-    /// Proposes all waiting commands.
     pub(crate) fn demand_entry(self: &Arc<Self>, cause: EntryCause) {
         if self.queue.demand_entry(cause) {
             tokio::spawn(Arc::clone(self).run_batches());

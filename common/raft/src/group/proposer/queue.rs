@@ -96,7 +96,6 @@ impl CommandQueue {
         !std::mem::replace(&mut state.is_running, true)
     }
 
-    /// Number of waiting commands.
     pub(super) fn waiting_count(&self) -> usize {
         self.state.lock().waiting.len()
     }

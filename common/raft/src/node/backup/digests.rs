@@ -54,7 +54,6 @@ impl DigestStore {
         self.running.lock().contains(&(group, id))
     }
 
-    /// Duration of the group's last digest.
     pub(crate) fn last_duration(&self, group: GroupId) -> Duration {
         let made = self.made.lock();
         made.get(&group).map_or(Duration::ZERO, |made| made.took)

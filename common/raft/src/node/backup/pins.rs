@@ -21,7 +21,6 @@ use crate::storage::state::{GroupView, StateDb};
 
 /// An unused pin is released after this time at the latest.
 pub(super) const IDLE: Duration = Duration::from_secs(60);
-/// Maximum number of pins.
 const PINS_MAX: usize = 16;
 /// Maximum number of waiting requests per pin.
 const WAITING_MAX: usize = 256;
@@ -45,7 +44,6 @@ struct PinnedState {
 }
 
 impl PinnedStates {
-    /// Pins the current state of these groups.
     pub(crate) async fn pin_groups(
         self: &Arc<Self>,
         state: &Arc<StateDb>,
@@ -127,7 +125,6 @@ impl PinnedStates {
         self.kept.lock().values().map(|pin| pin.taken).min()
     }
 
-    /// Releases a pin.
     pub(crate) fn unpin(&self, pin: u64) {
         self.kept.lock().remove(&pin); // the thread ends with its last sender
     }

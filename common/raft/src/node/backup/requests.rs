@@ -92,7 +92,6 @@ impl Node {
         Ok(MetaReply::Done)
     }
 
-    /// Executes one step of a restore.
     pub(crate) async fn run_restore_step(
         &self,
         group: GroupId,

@@ -11,7 +11,6 @@ const LOW_BYTES_MAX: u64 = 256 << 20;
 const CRITICAL_DIVISOR: u64 = 32;
 const CRITICAL_BYTES_MAX: u64 = 16 << 20;
 
-/// Space of a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DiskSpace {
     pub(crate) available_bytes: u64,
@@ -30,7 +29,6 @@ impl DiskSpace {
 /// What to do with the reserve file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReserveAction {
-    /// Leave it unchanged.
     Keep,
     /// Create it with this many bytes.
     Make(u64),

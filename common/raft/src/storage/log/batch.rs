@@ -18,18 +18,23 @@ pub(crate) struct LogRecord {
     pub(crate) value: Vec<u8>,
 }
 
-/// A change of one group's log.
 pub(crate) enum LogChange {
-    /// Appends records.
     Append(Vec<LogRecord>),
     /// Removes all records from this index on.
-    Truncate { from: u64 },
+    Truncate {
+        from: u64,
+    },
     /// Removes all records up to this index. `value` is the new purge fact, see [`super::keys`].
-    Purge { upto: u64, value: Vec<u8> },
-    /// Replaces the vote.
+    Purge {
+        upto: u64,
+        value: Vec<u8>,
+    },
     Vote(Vec<u8>),
     /// Replaces a fact that consensus does not read.
-    Fact { key: Vec<u8>, value: Vec<u8> },
+    Fact {
+        key: Vec<u8>,
+        value: Vec<u8>,
+    },
 }
 
 /// Whether a change must be synced before it is complete.

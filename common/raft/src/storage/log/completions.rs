@@ -13,7 +13,6 @@ use tokio::sync::Notify;
 
 use super::batch::Completion;
 
-/// Result of a batch.
 pub(crate) type WriteResult = Result<(), String>;
 
 /// Results that are not reported yet. Their number is limited by the changes in flight.
@@ -24,7 +23,6 @@ pub(crate) struct CompletionQueue {
 }
 
 impl CompletionQueue {
-    /// Queues the result of a batch.
     pub(super) fn add_result(&self, done: Vec<Completion>, outcome: WriteResult) {
         let mut waiting = self.waiting.lock();
         waiting.push((done, outcome));

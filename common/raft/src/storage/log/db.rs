@@ -97,7 +97,6 @@ impl LogDb {
         }))
     }
 
-    /// The log of one group.
     pub(crate) fn group_log(self: &Arc<Self>, group: GroupId) -> GroupLog {
         let recovered = self
             .recovered

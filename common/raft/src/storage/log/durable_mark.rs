@@ -99,7 +99,6 @@ struct MarkRequest {
     stop: bool,
 }
 
-/// The thread that writes the mark.
 pub(crate) struct MarkThread {
     wanted: Arc<(Mutex<MarkRequest>, Condvar)>,
     thread: Mutex<Option<JoinHandle<()>>>,

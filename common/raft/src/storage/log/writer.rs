@@ -17,7 +17,6 @@ use super::keys;
 use crate::fatal::FaultReporter;
 use crate::history::witness::ResetWitness;
 
-/// Maximum number of changes in one batch.
 const BATCH_JOBS_MAX: usize = 1024;
 /// After a batch with several changes, the writer waits this long for more. The sync of a batch
 /// with two or three changes takes a tenth of their CPU time (ADR 29).

@@ -36,7 +36,6 @@ pub(crate) struct StagedFile {
     pub(crate) path: PathBuf,
 }
 
-/// Builds a chunk.
 #[derive(Default)]
 pub(crate) struct RowChunk {
     bytes: Vec<u8>,
@@ -69,7 +68,6 @@ impl RowChunk {
     }
 }
 
-/// Writes chunks to a file.
 pub(crate) struct ChunkWriter {
     file: BufWriter<File>,
     path: PathBuf,

@@ -36,7 +36,6 @@ pub(super) const RECLAIMED: &[u8] = b"hollow";
 /// The state of all groups of one node.
 pub(crate) struct StateDb {
     pub(super) db: rocks::LockedStore,
-    /// Options for reads of the newest rows.
     pub(super) newest: ReadOptions,
     /// Name of the column family of each table, by number.
     names: Vec<Option<&'static str>>,

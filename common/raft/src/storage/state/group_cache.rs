@@ -23,7 +23,6 @@ pub(super) struct RowCounts {
 }
 
 impl RowCounts {
-    /// The sum of both.
     pub(super) const fn plus(self, other: Self) -> Self {
         Self {
             changed: self.changed.saturating_add(other.changed),
@@ -46,7 +45,6 @@ pub(super) struct GroupCache {
     /// Readers keep a reference to the buffer of their snapshot.
     pub(super) pending: Arc<WriteBuffer>,
     pub(super) rows: RowCache,
-    /// Number of changes of the group's rows.
     pub(super) changes: u64,
     /// Index of the last applied entry, if known. The state is complete then.
     pub(super) applied_index: Option<u64>,

@@ -9,12 +9,10 @@ use crate::storage::kv::{Bug, planted};
 #[derive(Clone, Default)]
 pub(crate) struct ReclaimState {
     itself: Arc<AtomicBool>,
-    /// Append requests in progress.
     appends: Arc<AtomicUsize>,
     follower: Arc<AtomicBool>,
 }
 
-/// Guard of one append request.
 pub(crate) struct AppendGuard<'a>(&'a ReclaimState);
 
 impl Drop for AppendGuard<'_> {

@@ -24,7 +24,6 @@ use crate::storage::system_entry::SystemEntry;
 /// Key of the progress record. Every group has this table.
 const RECORD: (Table, &[u8]) = (Table(0), b"restore");
 
-/// Progress of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum RestoreRecord {
     Under { restore: u64, next: u32 },
@@ -51,13 +50,11 @@ impl RestoreRecord {
     }
 }
 
-/// Reads the progress record.
 pub(crate) fn read_record(view: &GroupView<'_>) -> Result<Option<RestoreRecord>, Fault> {
     let bytes = view.get(RECORD.0, RECORD.1)?;
     bytes.map(|bytes| from_bytes(&bytes)).transpose()
 }
 
-/// The restore state of a group.
 pub(crate) fn restore_state(
     view: &GroupView<'_>,
     machine: &dyn StateMachine,

@@ -25,7 +25,6 @@ const VALUE_BYTES_MAX: usize = 512;
 /// Number of remembered rows that were read once.
 const READ_ONCE_MAX: usize = 64;
 
-/// A cached row.
 struct CachedRow {
     /// `None` if the row does not exist.
     value: Option<Vec<u8>>,
@@ -33,7 +32,6 @@ struct CachedRow {
     used: bool,
 }
 
-/// The cached rows of one group.
 pub(super) struct RowCache {
     kept: BTreeMap<Row, CachedRow>,
     /// Hash table of rows that were read once; 0 marks an empty place. Most rows are never read

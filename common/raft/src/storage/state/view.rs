@@ -63,7 +63,6 @@ impl<'a> GroupView<'a> {
         self.state
     }
 
-    /// Options for single keys.
     fn options(&self) -> &ReadOptions {
         let snapshot = self.snapshot.as_ref();
         snapshot.map_or(&self.state.newest, |snapshot| &snapshot.options)

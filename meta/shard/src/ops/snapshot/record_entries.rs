@@ -36,7 +36,6 @@ struct OpenCopy {
     previous: Option<u64>,
 }
 
-/// Records entries of one directory.
 fn record_directory(
     state: &mut ShardState<'_>,
     snapshot: SnapshotId,

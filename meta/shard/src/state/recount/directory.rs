@@ -19,7 +19,6 @@ use crate::state::{
     KeyRange, NameCounts, ShardState, TreeChild, TreeRecord, ValueChange, bytes_of, unit_sums,
 };
 
-/// A running recount of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DirectoryRecount {
     dir: InodeId,
@@ -40,11 +39,8 @@ pub struct DirectoryRecount {
 /// The parts of a directory, in the order of the recount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum DirectoryPart {
-    /// Dentries.
     Dentries,
-    /// Old versions.
     Versions,
-    /// Records of children.
     Children,
 }
 
@@ -161,7 +157,6 @@ impl DirectoryRecount {
 }
 
 impl ShardState<'_> {
-    /// Starts a recount of a directory.
     pub(crate) fn begin_recount_of_directory(&mut self, dir: InodeId) {
         self.recount = Some(RunningRecount::Directory(DirectoryRecount {
             dir,

@@ -11,7 +11,6 @@ use crate::keys;
 use crate::records::{ExtentRecord, FileContent, FileLifecycle, InodeRecord};
 use crate::state::{KeyRange, ShardState, disks, visit_range};
 
-/// A running recount of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileRecount {
     file: InodeId,
@@ -21,7 +20,6 @@ pub struct FileRecount {
     after: Option<u64>,
     physical_bytes: u64,
     pending: u32,
-    /// The number of blocks on the disk.
     blocks: u64,
 }
 
@@ -47,7 +45,6 @@ impl FileRecount {
 }
 
 impl ShardState<'_> {
-    /// Starts a recount of a file.
     pub(crate) fn begin_recount_of_file(&mut self, file: InodeId, disk_id: Option<DiskId>) {
         self.recount = Some(RunningRecount::File(FileRecount {
             file,

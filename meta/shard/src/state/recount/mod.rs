@@ -28,11 +28,9 @@ pub(crate) use shard::ShardRecount;
 /// A running recount, stored with the counters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunningRecount {
-    /// The whole shard.
     Shard(ShardRecount),
     /// One directory with its dentries, old versions and child records.
     Directory(DirectoryRecount),
-    /// The extents of a file.
     File(FileRecount),
 }
 

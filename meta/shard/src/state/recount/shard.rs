@@ -12,7 +12,6 @@ use crate::records::{InodeRecord, ShardCounters};
 use crate::state::inodes::{count_inode, uncount_inode};
 use crate::state::{KeyRange, ShardState, visit_range};
 
-/// A running recount of a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardRecount {
     pub(crate) place: RecountPosition,

@@ -63,7 +63,6 @@ impl FrozenDirectory {
 }
 
 impl StateReader<'_> {
-    /// A frozen directory of this shard.
     pub(crate) fn frozen_directory(self, id: InodeId) -> OpResult<FrozenDirectory> {
         Ok(FrozenDirectory::from_record(id, &self.frozen(id)?)?)
     }

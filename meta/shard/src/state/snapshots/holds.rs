@@ -37,7 +37,6 @@ pub(crate) struct HeldPart {
     pub(crate) file: FileRecord,
     /// Where the first bytes of the inode are in the frozen file.
     pub(crate) range: Range<u64>,
-    /// The size of the frozen file.
     pub(crate) frozen_size: u64,
 }
 
@@ -86,7 +85,6 @@ impl StateReader<'_> {
         })
     }
 
-    /// The inode that has the content of an image now.
     fn find_content(self, image: &InodeImage) -> OpResult<(InodeId, FileRecord)> {
         let (id, stamp) = (image.attributes.inode, image.attributes.content());
         let file = match self.file(id) {

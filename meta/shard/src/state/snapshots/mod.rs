@@ -35,7 +35,6 @@ impl StateReader<'_> {
         }
     }
 
-    /// A frozen inode of this shard.
     pub(crate) fn frozen(self, id: InodeId) -> OpResult<FrozenRecord> {
         self.check_shard(id)?;
         Ok(self.find_frozen(id)?.ok_or(Refusal::NotFound)?)
