@@ -85,16 +85,15 @@ mod tests {
             state: BlockState::Stored,
         };
         let scheme = Scheme { data: 2, parity: 1 };
-        Extent {
-            offset: 0,
-            size: 5000,
-            body: ExtentBody::Blocks {
+        Extent::whole(
+            0,
+            5000,
+            ExtentBody::Blocks {
                 class: StorageClass::Hdd,
                 layout: ExtentLayout::for_size(5000, scheme, 1 << 20),
                 blocks: disks.map(block).to_vec(),
             },
-            slice: None,
-        }
+        )
     }
 
     #[test]

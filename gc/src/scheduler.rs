@@ -179,12 +179,11 @@ impl SnapshotScheduler<'_> {
     }
 
     async fn take_snapshot(&self, tree: InodeId) -> Result<(), ClientError> {
-        let request = BeginSnapshot {
+        let request = BeginSnapshot::new(
             tree,
-            name: scheduled_name(eggs_rpc::clock::date()),
-            origin: SnapshotOrigin::Schedule,
-            copy_of: None,
-        };
+            scheduled_name(eggs_rpc::clock::date()),
+            SnapshotOrigin::Schedule,
+        );
         let (began, progress) = (Instant::now(), SnapshotProgress::default());
         let recorded = self.client.record_snapshot(request, &progress).await?;
         if is_double(&read_catalog(self.cluster, tree).await?, recorded.info()) {

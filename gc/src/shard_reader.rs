@@ -203,13 +203,7 @@ async fn read_extents(
     file: InodeId,
     offset: u64,
 ) -> Result<(Vec<Extent>, Option<u64>), ClientError> {
-    let query = ShardQuery::Extents {
-        file,
-        offset,
-        limit: EXTENTS_PER_QUERY,
-        cookie: None,
-        version: None,
-    };
+    let query = ShardQuery::current_extents(file, offset, EXTENTS_PER_QUERY);
     match shards.query(file.shard(), query).await {
         Ok(ShardReply::Extents { extents, more, .. }) => {
             let next = extents.last().map(Extent::end).filter(|_| more);

@@ -41,15 +41,7 @@ impl CaptureTarget for TestCluster {
 /// Records a snapshot, and leaves it unfinished.
 fn record(cluster: &TestCluster, tree: InodeId, text: &str) -> SnapshotId {
     let (name, origin) = (name(text), SnapshotOrigin::Request);
-    let begun = cluster.must(
-        tree.shard(),
-        BeginSnapshot {
-            tree,
-            name,
-            origin,
-            copy_of: None,
-        },
-    );
+    let begun = cluster.must(tree.shard(), BeginSnapshot::new(tree, name, origin));
     let id = Box::<SnapshotInfo>::try_from(begun).unwrap().id;
     let progress = SnapshotProgress::default();
     // This may run within a pass, so it cannot start a runtime. No request ever waits.

@@ -31,14 +31,7 @@ use crate::repairer::{BlockCondition, RepairCluster, ScrubCluster};
 use crate::shard_reader::ShardReader;
 
 pub const ROOT: InodeId = InodeId::ROOT;
-pub const NEW: NewAttributes = NewAttributes {
-    mode: 0o755,
-    uid: 0,
-    gid: 0,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+pub const NEW: NewAttributes = NewAttributes::new(0o755, 0, 0);
 
 #[derive(Default)]
 pub struct TestCluster {
@@ -440,13 +433,7 @@ impl TestCluster {
     }
 
     pub fn blocks(&self, file: InodeId) -> Vec<ExtentBlock> {
-        let query = ShardQuery::Extents {
-            file,
-            offset: 0,
-            limit: 10,
-            cookie: None,
-            version: None,
-        };
+        let query = ShardQuery::current_extents(file, 0, 10);
         match self.read(file.shard(), &query) {
             Ok(ShardReply::Extents { extents, .. }) => {
                 crate::planning::blocks_of(&extents[0]).to_vec()

@@ -27,14 +27,7 @@ pub async fn measure(
     .make();
     let gigabytes = bytes as f64 / 1e9;
     let meter = DataMeter::start(cluster)?;
-    let attributes = NewAttributes {
-        mode: 0o644,
-        uid: 0,
-        gid: 0,
-        mtime: None,
-        atime: None,
-        umask: None,
-    };
+    let attributes = NewAttributes::new(0o644, 0, 0);
     let mut writer = client.create(InodeId::ROOT, attributes, "bench");
     for piece in 0..bytes / PIECE {
         let from = piece % 64 * PIECE;

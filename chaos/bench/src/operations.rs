@@ -8,14 +8,7 @@ use eggs_proto::{AttributeChange, Attributes, InodeId, Name, NewAttributes};
 use futures::future::try_join_all;
 
 /// Attributes of all new files and directories.
-pub const ATTRIBUTES: NewAttributes = NewAttributes {
-    mode: 0o644,
-    uid: 0,
-    gid: 0,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+pub const ATTRIBUTES: NewAttributes = NewAttributes::new(0o644, 0, 0);
 
 pub fn name(text: impl Into<String>) -> Result<Name> {
     Name::new(text.into()).context("make a name")
@@ -72,14 +65,8 @@ pub async fn lookup(client: &Client, dir: InodeId, name: &Name) -> Result<()> {
 /// Renames a file from one directory to another.
 pub async fn rename(client: &Client, from: InodeId, to: InodeId, name: &Name) -> Result<()> {
     let entry = RenameEntry {
-        source: EntryName {
-            dir: from,
-            name: name.clone(),
-        },
-        target: EntryName {
-            dir: to,
-            name: name.clone(),
-        },
+        source: EntryName::new(from, name.clone()),
+        target: EntryName::new(to, name.clone()),
     };
     client.rename(entry, Replace::Never).await.context("rename")
 }

@@ -26,14 +26,7 @@ use eggs_proto::{
 use crate::messages::push;
 use crate::shard::Session;
 
-const NEW: NewAttributes = NewAttributes {
-    mode: 0o755,
-    uid: 1,
-    gid: 2,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+const NEW: NewAttributes = NewAttributes::new(0o755, 1, 2);
 const ROOT: InodeId = InodeId::ROOT;
 
 fn name(text: &str) -> Name {
@@ -115,11 +108,7 @@ fn write_files() -> Vec<u8> {
             .expect("it is fine");
     }
     create_file(&mut session, "a");
-    let unlink = C::Unlink(UnlinkFile {
-        dir: ROOT,
-        name: name("a"),
-        expected: None,
-    });
+    let unlink = C::Unlink(UnlinkFile::new(ROOT, name("a")));
     session
         .change(PeerRole::Client, unlink)
         .expect("it is fine");
@@ -145,10 +134,7 @@ fn change_content() -> Vec<u8> {
     let mut session = Session::default();
     let named = create_file(&mut session, "a").expect("a file can be made");
     let [tail, whole, draft] = [(); 3].map(|()| new_content(&mut session));
-    let place = EntryName {
-        dir: ROOT,
-        name: name("a"),
-    };
+    let place = EntryName::new(ROOT, name("a"));
     let commit = |change| {
         C::Commit(CommitContent {
             file: named,
@@ -367,10 +353,7 @@ fn ask_queries() -> Vec<u8> {
 }
 
 pub(crate) fn with_coordinator() -> Vec<Vec<u8>> {
-    let entry = |text| EntryName {
-        dir: ROOT,
-        name: name(text),
-    };
+    let entry = |text| EntryName::new(ROOT, name(text));
     let operations = [
         CdcOperation::MakeDirectory {
             entry: entry("d"),
@@ -384,10 +367,7 @@ pub(crate) fn with_coordinator() -> Vec<Vec<u8>> {
         },
         CdcOperation::Rename {
             source: entry("a"),
-            target: EntryName {
-                dir: InodeId::new(InodeKind::Directory, ShardId(1), 5),
-                name: name("b"),
-            },
+            target: EntryName::new(InodeId::new(InodeKind::Directory, ShardId(1), 5), name("b")),
             replace: Replace::Files,
         },
     ];

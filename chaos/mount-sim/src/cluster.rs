@@ -295,12 +295,7 @@ impl SimCluster {
             self.await_turn(pending, since, Instant::now() + Duration::from_secs(30))
                 .await?;
         }
-        let begin = BeginSnapshot {
-            tree: DIR,
-            name: place(name).name,
-            origin: SnapshotOrigin::Request,
-            copy_of: None,
-        };
+        let begin = BeginSnapshot::new(DIR, place(name).name, SnapshotOrigin::Request);
         let begun = Box::<SnapshotInfo>::try_from(self.apply_as_server(begin)?);
         let snapshot = begun.expect("the reply fits the request").id;
         self.shard.lock().cut_epoch += 1;

@@ -30,10 +30,7 @@ pub const DISK_KEY: DiskKey = DiskKey::new([7; 32]);
 const DISKS: u32 = 4;
 
 pub fn place(name: &str) -> EntryName {
-    EntryName {
-        dir: DIR,
-        name: Name::new(name).expect("a good name"),
-    }
+    EntryName::new(DIR, Name::new(name).expect("a good name"))
 }
 
 pub struct SimShard {
@@ -141,13 +138,7 @@ impl SimShard {
 
     /// The current bytes of a file or draft.
     pub fn bytes(&self, file: InodeId) -> Vec<u8> {
-        let all = ShardQuery::Extents {
-            file,
-            offset: 0,
-            limit: 1000,
-            cookie: None,
-            version: None,
-        };
+        let all = ShardQuery::current_extents(file, 0, 1000);
         let Some(ShardReply::Extents { extents, more, .. }) = self.inspect(&all) else {
             return Vec::new();
         };

@@ -14,12 +14,8 @@ use futures::TryStreamExt as _;
 /// Returns owner and permissions of new files.
 const fn attributes(mode: u32) -> NewAttributes {
     NewAttributes {
-        mode,
-        uid: 1000,
-        gid: 1000,
-        mtime: None,
-        atime: None,
         umask: Some(0o022),
+        ..NewAttributes::new(mode, 1000, 1000)
     }
 }
 

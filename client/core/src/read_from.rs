@@ -1,10 +1,12 @@
 //! Which replicas serve metadata reads.
 
-use std::fmt;
+use derive_more::Display;
+
 use std::str::FromStr;
 
 /// Which replicas of a shard serve reads. Reads are linearizable in both cases.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Display)]
+#[display(rename_all = "lowercase")]
 pub enum ReadFrom {
     /// Only the leader. It answers from its own state, without asking other replicas.
     #[default]
@@ -29,15 +31,6 @@ impl FromStr for ReadFrom {
             "any" => Ok(Self::Any),
             _ => Err(NotAReplica),
         }
-    }
-}
-
-impl fmt::Display for ReadFrom {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Leader => "leader",
-            Self::Any => "any",
-        })
     }
 }
 

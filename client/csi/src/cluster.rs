@@ -26,14 +26,7 @@ pub(crate) async fn connect_cluster(
 }
 
 pub(crate) const fn root_attributes(mode: u32) -> NewAttributes {
-    NewAttributes {
-        mode,
-        uid: 0,
-        gid: 0,
-        mtime: None,
-        atime: None,
-        umask: None,
-    }
+    NewAttributes::new(mode, 0, 0)
 }
 
 /// Returns the content of a small file, or `None` if it does not exist.

@@ -3,8 +3,7 @@
 //! **Invariant:** an id is a harmless name of a file, and the name in a request determines it. So a
 //! repeated request finds the work of the first one.
 
-use std::fmt;
-
+use derive_more::Display;
 use eggs_client::Name;
 use eggs_client::snapshot::MerkleDigest;
 use serde::{Deserialize, Serialize};
@@ -28,7 +27,7 @@ fn is_valid_id(text: &str) -> bool {
 }
 
 /// The id of a volume that the controller makes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
 #[serde(try_from = "String")]
 pub(crate) struct VolumeId(String);
 
@@ -55,14 +54,9 @@ impl TryFrom<String> for VolumeId {
     }
 }
 
-impl fmt::Display for VolumeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
 /// A snapshot in the catalog of a volume. Its id is `VOLUME/NAME`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Display)]
+#[display("{volume}/{name}")]
 pub(crate) struct SnapshotHandle {
     pub(crate) volume: VolumeId,
     pub(crate) name: Name,
@@ -87,12 +81,6 @@ impl SnapshotHandle {
         let is_own = name.starts_with(CLONE_PREFIX);
         let (volume, name) = (VolumeId::parse_id(volume)?, Name::new(name).ok()?);
         (!is_own && MerkleDigest::from_name(&name).is_none()).then_some(Self { volume, name })
-    }
-}
-
-impl fmt::Display for SnapshotHandle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.volume, self.name)
     }
 }
 

@@ -14,21 +14,13 @@ const CHOICES: &str = "To get it back, mirror in the other direction. Or choose 
     Or give --adopt, which goes on and leaves that snapshot at the target";
 
 /// One of the two ends of a mirror.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum MirrorSide {
     /// The end that has the snapshots.
     Source,
     /// The end that receives them.
     Target,
-}
-
-impl std::fmt::Display for MirrorSide {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Source => "source",
-            Self::Target => "target",
-        })
-    }
 }
 
 /// Why a mirror failed.

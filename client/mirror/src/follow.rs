@@ -151,12 +151,7 @@ impl MirrorFollower<'_> {
             let (name, now, transfer) =
                 (self.names.new_name(), Instant::now(), self.mirror.transfer);
             transfer.begin_stage(MirrorStage::Preparing, &name);
-            let request = BeginSnapshot {
-                tree: self.source.tree.get(),
-                name,
-                origin: SnapshotOrigin::Mirror,
-                copy_of: None,
-            };
+            let request = BeginSnapshot::new(self.source.tree.get(), name, SnapshotOrigin::Mirror);
             let taken = self
                 .source
                 .client

@@ -46,12 +46,11 @@ impl ObjectTree {
             // Directories have names as well, but are no objects.
             self.find_object(from).await?;
             let dir = self.find_directory(from.directories()).await;
-            let source = EntryName {
-                dir: dir
-                    .map_err(key_error(from))?
+            let source = EntryName::new(
+                dir.map_err(key_error(from))?
                     .ok_or_else(|| from.not_found())?,
-                name: from.name().clone(),
-            };
+                from.name().clone(),
+            );
             let dir = self.ensure_directory(to).await?;
             let name = to.name().clone();
             let target = EntryName { dir, name };

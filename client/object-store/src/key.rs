@@ -1,7 +1,6 @@
 //! Keys: paths below the directory of a tree.
 
-use std::fmt;
-
+use derive_more::Display;
 use eggs_client::{BadName, Name};
 
 use crate::ObjectError;
@@ -14,7 +13,8 @@ pub const RESERVED_NAME: &str = ".eggs-uploads";
 
 /// The key of an object: names joined by `/`, without any that EggsFS cannot hold. A key that ends
 /// with `/` stands for a directory.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Display)]
+#[display("{text}")]
 pub struct ObjectKey {
     text: String,
     directories: Vec<Name>,
@@ -98,12 +98,6 @@ impl ObjectKey {
     /// As it was given.
     pub fn as_str(&self) -> &str {
         &self.text
-    }
-}
-
-impl fmt::Display for ObjectKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
     }
 }
 

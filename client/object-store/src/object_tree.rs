@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use derive_more::Display;
 use eggs_client::{Client, FollowLast, InodeId, NewAttributes, Refusal};
 
 use crate::object_error::key_error;
@@ -40,18 +41,15 @@ impl ObjectOwner {
 
     const fn with_mode(&self, mode: u32) -> NewAttributes {
         NewAttributes {
-            mode,
-            uid: self.uid,
-            gid: self.gid,
-            mtime: None,
-            atime: None,
             umask: Some(self.umask),
+            ..NewAttributes::new(mode, self.uid, self.gid)
         }
     }
 }
 
 /// A directory of EggsFS whose files are objects. A clone is cheap and shares the client.
-#[derive(Clone)]
+#[derive(Clone, Display)]
+#[display("EggsFS({path})")]
 pub struct ObjectTree {
     pub(crate) client: Client,
     /// The directory that keys begin in.
@@ -140,12 +138,6 @@ impl ObjectTree {
     /// The directory that keys begin in.
     pub const fn root(&self) -> InodeId {
         self.root
-    }
-}
-
-impl fmt::Display for ObjectTree {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "EggsFS({})", self.path)
     }
 }
 

@@ -1,13 +1,14 @@
 //! Names one content of an object.
 
-use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use eggs_client::{ContentStamp, InodeId};
 
 /// One content of an object: its ETag and its version. Two objects with the same one have the same
 /// bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display)]
+#[display("{:016x}-{:x}", self.id.get(), self.size)]
 pub struct ObjectVersion {
     /// The version of the file. An append keeps it, and every other change makes a new one.
     pub id: InodeId,
@@ -30,12 +31,6 @@ impl ObjectVersion {
     /// As HTTP writes it, with its quotes. The `-` tells clients that it is no MD5 sum.
     pub fn e_tag(&self) -> String {
         format!("\"{self}\"")
-    }
-}
-
-impl fmt::Display for ObjectVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}-{:x}", self.id.get(), self.size)
     }
 }
 

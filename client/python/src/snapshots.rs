@@ -48,12 +48,7 @@ pub(crate) async fn create_snapshot(
     path: &[u8],
     name: &[u8],
 ) -> Result<SnapshotRow, ClientError> {
-    let request = BeginSnapshot {
-        tree: find_directory(client, path).await?,
-        name: Name::new(name)?,
-        origin: SnapshotOrigin::Request,
-        copy_of: None,
-    };
+    let request = BeginSnapshot::new(find_directory(client, path).await?, Name::new(name)?, SnapshotOrigin::Request);
     let progress = SnapshotProgress::default();
     with_digest(client, client.create_snapshot(request, &progress).await?).await
 }

@@ -135,12 +135,9 @@ impl WantedFacts {
         } = self.facts;
         let mode = SpecialKind::of_mode(mode).map_or(mode & MODE_MASK, |_| mode);
         NewAttributes {
-            mode,
-            uid,
-            gid,
             mtime: Some(mtime),
-            atime: None,
             umask: self.inherits.then_some(0),
+            ..NewAttributes::new(mode, uid, gid)
         }
     }
 }

@@ -45,16 +45,7 @@ fn check_all(
         for from in keys {
             let ends = keys.iter().map(|k| Some(*k)).chain([None]);
             for until in ends {
-                check_range(
-                    store,
-                    expected,
-                    Scan {
-                        table,
-                        from,
-                        until,
-                        direction: ScanDirection::Forward,
-                    },
-                );
+                check_range(store, expected, Scan::forward(table, from, until));
             }
         }
     }

@@ -35,6 +35,17 @@ pub struct Scan<'a> {
     pub direction: ScanDirection,
 }
 
+impl<'a> Scan<'a> {
+    pub const fn forward(table: Table, from: &'a [u8], until: Option<&'a [u8]>) -> Self {
+        Self {
+            table,
+            from,
+            until,
+            direction: ScanDirection::Forward,
+        }
+    }
+}
+
 /// Receives the key and value of each entry of a scan.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 

@@ -123,6 +123,29 @@ pub struct NewAttributes {
     pub umask: Option<u32>,
 }
 
+impl NewAttributes {
+    /// Exactly this mode and these owners, with the time of the creation.
+    pub const fn new(mode: u32, uid: u32, gid: u32) -> Self {
+        Self {
+            mode,
+            uid,
+            gid,
+            mtime: None,
+            atime: None,
+            umask: None,
+        }
+    }
+
+    /// The mode, the owners and the times of another inode.
+    pub const fn copy_of(old: &Attributes) -> Self {
+        Self {
+            mtime: Some(old.mtime),
+            atime: Some(old.atime),
+            ..Self::new(old.mode, old.uid, old.gid)
+        }
+    }
+}
+
 /// Attributes to change. `None` keeps the old value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttributeChange {

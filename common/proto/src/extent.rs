@@ -12,6 +12,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -19,20 +20,14 @@ use crate::{
 };
 
 /// Classes of disks. A policy chooses one by size.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
+)]
+#[display(rename_all = "UPPERCASE")]
 pub enum StorageClass {
     Hdd,
     /// Solid-state disks.
     Flash,
-}
-
-impl std::fmt::Display for StorageClass {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Hdd => "HDD",
-            Self::Flash => "FLASH",
-        })
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -222,6 +217,16 @@ impl DistinctBlocks {
 }
 
 impl Extent {
+    /// An extent that shows all of its body.
+    pub const fn whole(offset: u64, size: u64, body: ExtentBody) -> Self {
+        Self {
+            offset,
+            size,
+            body,
+            slice: None,
+        }
+    }
+
     /// First byte after the extent.
     pub const fn end(&self) -> u64 {
         self.offset.saturating_add(self.size)

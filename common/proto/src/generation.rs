@@ -11,12 +11,16 @@
 use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
 
 /// Names one generation of the Raft groups of a cluster. A greater one is newer.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display,
+)]
+#[display("{era}.{recoveries}.{tag}")]
 pub struct ClusterGeneration {
     /// When an operator last bootstrapped an empty registry with `--force-new-registry`, in
     /// milliseconds; or 0.
@@ -102,12 +106,6 @@ impl GenerationRecord {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a generation record such as `member 0.1.4711`")]
 pub struct NotAGeneration;
-
-impl fmt::Display for ClusterGeneration {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.era, self.recoveries, self.tag)
-    }
-}
 
 impl fmt::Display for GenerationRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -5,25 +5,23 @@
 use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// Number of metadata shards. Part of the on-disk format: an inode id names its shard.
 pub const SHARD_COUNT: usize = 256;
 
 /// One metadata partition, one Raft group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
+)]
+#[display("{_0:03}")]
 pub struct ShardId(pub u8);
 
 impl ShardId {
     /// All shards, in order.
     pub fn all() -> impl Iterator<Item = Self> {
         (0..=u8::MAX).map(Self)
-    }
-}
-
-impl fmt::Display for ShardId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:03}", self.0)
     }
 }
 
@@ -97,7 +95,10 @@ impl ProcessRole {
 }
 
 /// One server process: its role and its number among the processes of that role.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
+)]
+#[display("{}{}", self.role().prefix(), self.index())]
 pub struct NodeId(u64);
 
 impl NodeId {
@@ -166,14 +167,11 @@ impl FromStr for NodeId {
     }
 }
 
-impl fmt::Display for NodeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.role().prefix(), self.index())
-    }
-}
-
 /// One disk: a directory in which one `eggsblocks` keeps blocks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
+)]
+#[display("{_0:016x}")]
 pub struct DiskId(pub u64);
 
 impl DiskId {
@@ -182,26 +180,20 @@ impl DiskId {
     pub const NOWHERE: Self = Self(0);
 }
 
-impl fmt::Display for DiskId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", self.0)
-    }
-}
-
 /// A unit that can fail as a whole, by default a host. The operator or `eggsrun` chooses the
 /// number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
+)]
+#[display("fd{_0}")]
 pub struct FailureDomainId(pub u32);
-
-impl fmt::Display for FailureDomainId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "fd{}", self.0)
-    }
-}
 
 /// The part of an extent that one disk stores. The low byte is the shard that named it,
 /// and the rest a counter of this shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
+)]
+#[display("{_0:016x}")]
 pub struct BlockId(pub u64);
 
 impl BlockId {
@@ -215,24 +207,15 @@ impl BlockId {
     }
 }
 
-impl fmt::Display for BlockId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", self.0)
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
+)]
+#[display("tx{_0}")]
 pub struct TransactionId(pub u64);
 
 impl TransactionId {
     /// A transaction that one shard runs within one command. The CDC never reaches this number.
     pub const LOCAL: Self = Self(u64::MAX);
-}
-
-impl fmt::Display for TransactionId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "tx{}", self.0)
-    }
 }
 
 /// A reference of one shard to a file of another shard that has names in several directories. The

@@ -8,8 +8,7 @@
 //! **Invariant:** every id is below 2^53. JavaScript, JSON readers and other programs keep inode
 //! numbers in doubles, which round larger ones.
 
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::ShardId;
@@ -38,8 +37,11 @@ impl InodeKind {
 }
 
 /// A number of the mounts and of the metadata alike.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
+)]
 #[serde(try_from = "u64", into = "u64")]
+#[display("{_0:#016x}")]
 pub struct InodeId(u64);
 
 /// The number is not an inode id: its kind bits are unknown.
@@ -158,12 +160,6 @@ impl TryFrom<u64> for InodeId {
 impl From<InodeId> for u64 {
     fn from(id: InodeId) -> Self {
         id.0
-    }
-}
-
-impl fmt::Display for InodeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:#016x}", self.0)
     }
 }
 

@@ -10,10 +10,13 @@
 
 use std::fmt;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// A feature level. Each one permits all that the levels before it permit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
+)]
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
@@ -28,12 +31,6 @@ impl FeatureLevel {
 impl Default for FeatureLevel {
     fn default() -> Self {
         Self::FIRST
-    }
-}
-
-impl fmt::Display for FeatureLevel {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }
 

@@ -1,14 +1,16 @@
 //! The erasure scheme `D+P`.
 
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::{DATA_BLOCKS_MAX, PARITY_BLOCKS_MAX};
 
 /// `D` data blocks and `P` parity blocks. Any `D` of them restore the data. With `D` = 1 all blocks
 /// are copies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
+)]
+#[display("{data}+{parity}")]
 pub struct Scheme {
     /// Data blocks, at least 1.
     pub data: u8,
@@ -38,11 +40,5 @@ impl Scheme {
     /// Fewest blocks for a degraded write: one more than a reader needs, unless there is no parity.
     pub const fn blocks_min(self) -> usize {
         self.data as usize + if self.parity > 0 { 1 } else { 0 }
-    }
-}
-
-impl fmt::Display for Scheme {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}+{}", self.data, self.parity)
     }
 }

@@ -1,14 +1,25 @@
 //! Times of the metadata and of files. Functions get the time as an argument.
 
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// A date in milliseconds since the Unix epoch, or a *steady time*: the milliseconds that monotonic
 /// clocks have counted since a group began. Deadlines and ages are in steady time.
 #[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    Display,
 )]
+#[display("{_0}ms")]
 pub struct Time(pub u64);
 
 impl Time {
@@ -21,12 +32,6 @@ impl Time {
     /// Milliseconds since `earlier`. 0 if `earlier` is later.
     pub const fn ms_since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
-    }
-}
-
-impl fmt::Display for Time {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}ms", self.0)
     }
 }
 

@@ -3,15 +3,15 @@
 //! A request may begin with its trace and user. If the client asks for it, the answer begins with
 //! the steps in which the server spent its time.
 
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::{Malformed, TRACE_BYTES_MAX, TRACE_STEPS_MAX, TRACE_TEXT_BYTES_MAX, encode};
 
 /// Names all requests that one action of a user causes, in all processes. The process in which the
 /// action begins chooses it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Display)]
+#[display("{_0:016x}")]
 pub struct TraceId(pub u64);
 
 /// What a request begins with. The client asserts it, so it is for logs and never for rights.
@@ -55,12 +55,6 @@ impl RequestOrigin {
             program: *program,
             directory: u64::from_le_bytes(*rest.first_chunk()?).try_into().ok(),
         })
-    }
-}
-
-impl fmt::Display for TraceId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", self.0)
     }
 }
 

@@ -26,7 +26,9 @@ pub trait PayloadSource: Send + 'static {
 }
 
 /// The payload of an answer.
+#[derive(derive_more::From)]
 pub enum Bulk {
+    #[from]
     Memory(Payload),
     Source(Box<dyn PayloadSource>),
 }
@@ -55,12 +57,6 @@ impl Bulk {
 impl Default for Bulk {
     fn default() -> Self {
         Self::Memory(Payload::default())
-    }
-}
-
-impl From<Payload> for Bulk {
-    fn from(payload: Payload) -> Self {
-        Self::Memory(payload)
     }
 }
 

@@ -2,12 +2,12 @@
 //!
 //! **Invariant:** no request waits for DNS. A name keeps its last addresses until it has new ones.
 
-use std::fmt;
 use std::net::{SocketAddr, ToSocketAddrs as _, UdpSocket};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use derive_more::Display;
 use parking_lot::Mutex;
 
 const ADDRESSES_MAX: usize = 16;
@@ -16,7 +16,8 @@ const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
 const LOOKUP_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// `HOST:PORT`, with the addresses that the host had at its last lookup. Clones share these.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Display)]
+#[display("{text}")]
 pub struct HostAddress {
     text: Arc<str>,
     lookup: Arc<Mutex<LastLookup>>,
@@ -75,12 +76,6 @@ impl FromStr for HostAddress {
 impl From<SocketAddr> for HostAddress {
     fn from(address: SocketAddr) -> Self {
         Self::new(&address.to_string(), vec![address])
-    }
-}
-
-impl fmt::Display for HostAddress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.text)
     }
 }
 

@@ -160,15 +160,16 @@ impl ModelCluster {
             checksum: Checksum(0),
             state: BlockState::Stored,
         };
-        let extent = |at| Extent {
-            offset: at * EXTENT_BYTES,
-            size: EXTENT_BYTES,
-            body: ExtentBody::Blocks {
-                class: StorageClass::Hdd,
-                layout: self.layout,
-                blocks: disks.iter().map(block).collect(),
-            },
-            slice: None,
+        let extent = |at| {
+            Extent::whole(
+                at * EXTENT_BYTES,
+                EXTENT_BYTES,
+                ExtentBody::Blocks {
+                    class: StorageClass::Hdd,
+                    layout: self.layout,
+                    blocks: disks.iter().map(block).collect(),
+                },
+            )
         };
         (0..FILE_EXTENTS)
             .filter(|at| left >> at & 1 == 1)

@@ -85,12 +85,7 @@ mod tests {
         let (scheme, class) = (Scheme { data: 1, parity: 2 }, StorageClass::Hdd);
         let (offset, body) = (0, ExtentBody::Hole);
         let outdated = OutdatedExtent {
-            extent: Extent {
-                offset,
-                size,
-                body,
-                slice: None,
-            },
+            extent: Extent::whole(offset, size, body),
             stored: (scheme, StorageClass::Flash),
             plan: ExtentPlan {
                 scheme,

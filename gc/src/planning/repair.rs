@@ -269,16 +269,15 @@ mod tests {
             state: BlockState::Stored,
         };
         let scheme = Scheme { data: 2, parity: 2 };
-        Extent {
-            offset: 0,
-            size: 5000,
-            body: ExtentBody::Blocks {
+        Extent::whole(
+            0,
+            5000,
+            ExtentBody::Blocks {
                 class: StorageClass::Flash,
                 layout: ExtentLayout::for_size(5000, scheme, 1 << 20),
                 blocks: (1..=4).map(block).collect(),
             },
-            slice: None,
-        }
+        )
     }
 
     #[test]

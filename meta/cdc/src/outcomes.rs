@@ -5,9 +5,7 @@
 
 use std::ops::ControlFlow;
 
-use eggs_machine::{
-    Fault, Scan, ScanDirection, Store, StoreRead, Stored, StoredCursor, from_bytes, to_bytes,
-};
+use eggs_machine::{Fault, Scan, Store, StoreRead, Stored, StoredCursor, from_bytes, to_bytes};
 use eggs_proto::{REPLY_MS, RequestId, Time, TransactionId};
 use serde::{Deserialize, Serialize};
 
@@ -63,12 +61,8 @@ fn forget_expired(store: &mut dyn Store, now: Time) -> Result<(), Fault> {
         None => Vec::new(),
     };
     let mut old = Vec::new();
-    let scan = Scan {
-        table: keys::FINISHED,
-        from: &from,
-        until: Some(&horizon.to_be_bytes()),
-        direction: ScanDirection::Forward,
-    };
+    let until = horizon.to_be_bytes();
+    let scan = Scan::forward(keys::FINISHED, &from, Some(&until));
     store.scan(scan, &mut |key, _| {
         old.push(key.to_vec());
         if old.len() < FORGET_PER_END {

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use eggs_machine::{
-    Fault, Scan, ScanDirection, Store, StoreRead, Stored, StoredNumber, Table, from_bytes, to_bytes,
+    Fault, Scan, Store, StoreRead, Stored, StoredNumber, Table, from_bytes, to_bytes,
 };
 use eggs_proto::{InodeId, InodeKind, ShardId, TransactionId};
 use serde::{Deserialize, Serialize};
@@ -131,12 +131,7 @@ pub(crate) fn read_rows(
     limit: usize,
 ) -> Result<Vec<TableRow>, Fault> {
     let mut rows = Vec::new();
-    let scan = Scan {
-        table,
-        from,
-        until: None,
-        direction: ScanDirection::Forward,
-    };
+    let scan = Scan::forward(table, from, None);
     store.scan(scan, &mut |key, value| {
         if rows.len() == limit {
             return ControlFlow::Break(());

@@ -322,18 +322,8 @@ mod tests {
     #[test]
     fn bytes_are_pinned() {
         let dir = InodeId::new(InodeKind::Directory, ShardId(1), 2);
-        let entry = || EntryName {
-            dir,
-            name: Name::new("n").expect("a good name"),
-        };
-        let attributes = NewAttributes {
-            mode: 5,
-            uid: 6,
-            gid: 7,
-            mtime: None,
-            atime: None,
-            umask: None,
-        };
+        let entry = || EntryName::new(dir, Name::new("n").expect("a good name"));
+        let attributes = NewAttributes::new(5, 6, 7);
         let make = CdcOperation::MakeDirectory {
             entry: entry(),
             attributes,

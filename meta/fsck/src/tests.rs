@@ -315,10 +315,7 @@ fn directories_and_the_coordinator_agree_with_the_name() {
 #[test]
 fn locks_and_bars_end_with_their_transaction() {
     let mut world = World::sound();
-    let entry = EntryName {
-        dir: ROOT,
-        name: name("d"),
-    };
+    let entry = EntryName::new(ROOT, name("d"));
     world.locks.push(HeldLock {
         name: entry.clone(),
         transaction: T,

@@ -131,11 +131,7 @@ mod tests {
         };
         bench.change(rename).unwrap();
         assert_eq!(held(&bench, file, None), here);
-        let unlink = UnlinkFile {
-            dir: ROOT,
-            name: name("b"),
-            expected: None,
-        };
+        let unlink = UnlinkFile::new(ROOT, name("b"));
         bench.change(unlink).unwrap();
         assert_eq!(held(&bench, file, None), here, "an old version");
         let mut versions = bench.versions(ROOT).into_iter();

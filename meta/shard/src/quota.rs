@@ -351,11 +351,7 @@ mod tests {
     fn deleting_is_free_and_restoring_is_not() {
         let mut bench = Bench::new();
         bench.change(create("a", Replace::Never, 10)).unwrap();
-        let unlink = UnlinkFile {
-            dir: ROOT,
-            name: name("a"),
-            expected: None,
-        };
+        let unlink = UnlinkFile::new(ROOT, name("a"));
         assert_eq!(charge(&bench, &unlink.clone().into()), None);
         bench.change(unlink).unwrap();
         assert_eq!(bench.lookup(ROOT, "a"), Err(Refusal::NotFound));

@@ -5,11 +5,13 @@ use eggs_proto::shard::ShardReply;
 use eggs_proto::{ExtentProblem, InvalidArgument, Refusal};
 
 /// The reason why an operation ended early.
-#[derive(Debug)]
+#[derive(Debug, derive_more::From)]
 pub(crate) enum OpError {
     /// A deterministic "no". All replicas refuse alike.
+    #[from]
     Refused(Refusal),
     /// A local failure, such as a damaged record. It stops this replica.
+    #[from]
     Fault(Fault),
 }
 
@@ -17,18 +19,6 @@ pub(crate) enum OpError {
 pub(crate) type OpResult<T> = Result<T, OpError>;
 /// The result of a whole operation.
 pub(crate) type OpReply = OpResult<ShardReply>;
-
-impl From<Refusal> for OpError {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refused(refusal)
-    }
-}
-
-impl From<Fault> for OpError {
-    fn from(fault: Fault) -> Self {
-        Self::Fault(fault)
-    }
-}
 
 impl From<InvalidArgument> for OpError {
     fn from(argument: InvalidArgument) -> Self {

@@ -124,11 +124,7 @@ mod tests {
     }
 
     fn unlink(bench: &mut Bench) -> OldVersion {
-        let unlink = UnlinkFile {
-            dir: ROOT,
-            name: name("a"),
-            expected: None,
-        };
+        let unlink = UnlinkFile::new(ROOT, name("a"));
         bench.change(unlink).unwrap();
         bench.versions(ROOT).remove(0)
     }

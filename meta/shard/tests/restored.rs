@@ -38,14 +38,7 @@ fn next_file(store: &mut MemoryStore) -> InodeId {
         dir: InodeId::ROOT,
         name: Name::new("the next one").unwrap(),
         replace: Replace::Never,
-        attributes: NewAttributes {
-            mode: 0o644,
-            uid: 0,
-            gid: 0,
-            mtime: None,
-            atime: None,
-            umask: None,
-        },
+        attributes: NewAttributes::new(0o644, 0, 0),
         content: Vec::new(),
     };
     let map = eggs_proto::ClusterMap::default();

@@ -189,16 +189,15 @@ mod tests {
                 BlockState::Stored
             },
         };
-        Extent {
-            offset: 0,
-            size: 100,
-            body: ExtentBody::Blocks {
+        Extent::whole(
+            0,
+            100,
+            ExtentBody::Blocks {
                 class: StorageClass::Hdd,
                 layout: ExtentLayout::for_size(100, scheme, 1 << 20),
                 blocks: disks.iter().enumerate().map(block).collect(),
             },
-            slice: None,
-        }
+        )
     }
 
     #[test]
@@ -220,12 +219,7 @@ mod tests {
 
     #[test]
     fn a_file_in_the_metadata_has_no_disks() {
-        let extent = Extent {
-            offset: 0,
-            size: 3,
-            body: ExtentBody::Inline(b"abc".to_vec()),
-            slice: None,
-        };
+        let extent = Extent::whole(0, 3, ExtentBody::Inline(b"abc".to_vec()));
         let placed = summarize_placement(&[extent], &ClusterMap::default());
         assert_eq!((placed.inline_bytes, placed.survives), (3, None));
     }

@@ -4,9 +4,7 @@
 
 use std::ops::ControlFlow;
 
-use eggs_machine::{
-    Fault, Scan, ScanDirection, Store, StoreRead, Stored, Table, TableSpec, from_bytes, to_bytes,
-};
+use eggs_machine::{Fault, Scan, Store, StoreRead, Stored, Table, TableSpec, from_bytes, to_bytes};
 use eggs_proto::registry::SchemeInUse;
 use eggs_proto::sign_in::TokenHash;
 use eggs_proto::{Checksum, DiskId, Epoch, GroupId, InodeId, NodeId, Scheme, StorageClass};
@@ -203,12 +201,7 @@ pub(crate) fn list<K: TableKey, V: Stored>(
     store: &dyn StoreRead,
     table: Table,
 ) -> Result<Vec<(K, V)>, Fault> {
-    let scan = Scan {
-        table,
-        from: &[],
-        until: None,
-        direction: ScanDirection::Forward,
-    };
+    let scan = Scan::forward(table, &[], None);
     let mut entries = Vec::new();
     let mut failed = None;
     store.scan(

@@ -15,23 +15,13 @@ pub(crate) trait ApplyRequest: TypedRequest {
 }
 
 /// Why a command fails.
-#[derive(Debug)]
+#[derive(Debug, derive_more::From)]
 pub(crate) enum CommandError {
     /// A deterministic "no" that every replica gives.
+    #[from]
     Refusal(Refusal),
+    #[from]
     Fault(Fault),
-}
-
-impl From<Refusal> for CommandError {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refusal(refusal)
-    }
-}
-
-impl From<Fault> for CommandError {
-    fn from(fault: Fault) -> Self {
-        Self::Fault(fault)
-    }
 }
 
 /// The state while one command changes it.

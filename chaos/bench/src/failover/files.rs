@@ -17,14 +17,7 @@ pub const SHARDS: usize = 256;
 /// Directories made in one batch, until each shard has one.
 const AT_A_TIME: usize = 64;
 
-const ATTRIBUTES: NewAttributes = NewAttributes {
-    mode: 0o644,
-    uid: 0,
-    gid: 0,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+const ATTRIBUTES: NewAttributes = NewAttributes::new(0o644, 0, 0);
 
 pub struct ProbeFiles {
     client: Client,

@@ -54,14 +54,7 @@ pub(super) async fn run(context: &NemesisContext, random: &mut Random) -> Result
 
 /// Overwrites a file that needs blocks.
 async fn probe(context: &NemesisContext, seed: u64) -> Result<(), eggs_client::ClientError> {
-    let attributes = NewAttributes {
-        mode: 0o644,
-        uid: 0,
-        gid: 0,
-        mtime: None,
-        atime: None,
-        umask: None,
-    };
+    let attributes = NewAttributes::new(0o644, 0, 0);
     let bytes = PROBE_BYTES;
     let name = "probe-of-space";
     let mut writer = context.client.create(InodeId::ROOT, attributes, name);

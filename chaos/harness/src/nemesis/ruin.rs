@@ -19,14 +19,7 @@ const FILE_BYTES: usize = 2_000_000;
 pub(super) async fn run(context: &NemesisContext, random: &mut Random) -> Result<()> {
     let seed = random.between(0, u32::MAX.into());
     let text = format!("ruined-{seed}");
-    let attributes = NewAttributes {
-        mode: 0o644,
-        uid: 0,
-        gid: 0,
-        mtime: None,
-        atime: None,
-        umask: None,
-    };
+    let attributes = NewAttributes::new(0o644, 0, 0);
     let content = SeededContent {
         seed,
         bytes: FILE_BYTES,

@@ -30,14 +30,7 @@ pub(super) fn name(text: String) -> Name {
 }
 
 const fn attributes(mode: u32) -> NewAttributes {
-    NewAttributes {
-        mode,
-        uid: 0,
-        gid: 0,
-        mtime: None,
-        atime: None,
-        umask: None,
-    }
+    NewAttributes::new(mode, 0, 0)
 }
 
 impl WorkloadWorker {
@@ -112,10 +105,7 @@ impl WorkloadWorker {
         target: (InodeId, String),
         replace: Replace,
     ) -> Result<(), ClientError> {
-        let entry = |(dir, text)| EntryName {
-            dir,
-            name: name(text),
-        };
+        let entry = |(dir, text)| EntryName::new(dir, name(text));
         let entry = RenameEntry {
             source: entry(source),
             target: entry(target),

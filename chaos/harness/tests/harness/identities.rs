@@ -184,11 +184,7 @@ async fn raw_requests(cluster: &TestCluster, credential: &Path) -> Result<()> {
     }
     denied(thief.extents(file).await, "extents")?;
     denied(thief.list(dir, None, 10).await, "list")?;
-    let unlink = UnlinkFile {
-        dir,
-        name: Name::new("file")?,
-        expected: None,
-    };
+    let unlink = UnlinkFile::new(dir, Name::new("file")?);
     denied(thief.shard_change(dir.shard(), unlink).await, "unlink")?;
     denied(thief.cdc_status().await, "the coordinator")?;
     let keys = thief.call_registry(GetKeys { disks: Vec::new() }).await;

@@ -64,14 +64,7 @@ fn large_file(cluster: &TestCluster) -> Result<()> {
 /// By the library: a mount creates one file after the other.
 async fn create_entries(cluster: &TestCluster) -> Result<()> {
     let client = cluster.client().await?;
-    let attributes = NewAttributes {
-        mode: 0o755,
-        uid: 0,
-        gid: 0,
-        mtime: None,
-        atime: None,
-        umask: None,
-    };
+    let attributes = NewAttributes::new(0o755, 0, 0);
     let dir = client
         .make_directory(InodeId::ROOT, &Name::new("many")?, attributes)
         .await?;

@@ -9,14 +9,7 @@ use eggs_harness::{ClusterOptions, TestCluster};
 use eggs_proto::shard::Replace;
 use eggs_proto::{AttributeChange, InodeId, Name, NewAttributes};
 
-const ATTRIBUTES: NewAttributes = NewAttributes {
-    mode: 0o755,
-    uid: 0,
-    gid: 0,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+const ATTRIBUTES: NewAttributes = NewAttributes::new(0o755, 0, 0);
 
 fn name(text: &str) -> Result<Name> {
     Name::new(text.as_bytes()).context("make a name")

@@ -20,14 +20,7 @@ use eggs_proto::{
 };
 use eggs_rpc::ClientLimits;
 
-const ATTRIBUTES: NewAttributes = NewAttributes {
-    mode: 0o644,
-    uid: 0,
-    gid: 0,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+const ATTRIBUTES: NewAttributes = NewAttributes::new(0o644, 0, 0);
 const ANSWER: Duration = Duration::from_secs(20);
 
 #[test]
@@ -136,11 +129,7 @@ async fn transient_files(client: &Client) -> Result<()> {
         .shard_query::<ShardReply>(ShardId(7), elsewhere)
         .await;
     refused(asked, &Refusal::WrongShard)?;
-    let unlink = UnlinkFile {
-        dir: InodeId::ROOT,
-        name: Name::new("file")?,
-        expected: None,
-    };
+    let unlink = UnlinkFile::new(InodeId::ROOT, Name::new("file")?);
     let asked = client.shard_change(ShardId(9), unlink).await;
     refused(asked, &Refusal::WrongShard)?;
     // Only servers may do this.

@@ -27,14 +27,7 @@ async fn repeat_pattern(cluster: &TestCluster, name: &str, size: u64) -> Result<
     let dir = client.resolve("/db", FollowLast::No).await?.inode;
     let pattern = client.resolve("/db/pattern", FollowLast::No).await?.inode;
     let (pattern, own) = (client.open(pattern).await?, client.stat(pattern).await?);
-    let attributes = NewAttributes {
-        mode: 0o644,
-        uid: own.uid,
-        gid: own.gid,
-        mtime: None,
-        atime: None,
-        umask: None,
-    };
+    let attributes = NewAttributes::new(0o644, own.uid, own.gid);
     let mut writer = client.create(dir, attributes, name);
     while writer.len() < size {
         let more = pattern.size().min(size - writer.len());

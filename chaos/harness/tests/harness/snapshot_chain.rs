@@ -72,12 +72,7 @@ fn client_changes_no_snapshot_that_is_finished_or_an_operators() -> Result<()> {
             .resolve("/data/.snapshots/first/in", FollowLast::Yes)
             .await?
             .inode;
-        let request = |name| BeginSnapshot {
-            tree,
-            name,
-            origin: SnapshotOrigin::Request,
-            copy_of: None,
-        };
+        let request = |name| BeginSnapshot::new(tree, name, SnapshotOrigin::Request);
         let attack = async |snapshot| {
             let freeze = FreezeInodes {
                 snapshot,

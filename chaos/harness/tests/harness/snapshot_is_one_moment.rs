@@ -88,10 +88,7 @@ impl Tree<'_> {
         match interface {
             Interface::Library => {
                 let name = Name::new(name)?;
-                let [source, target] = dirs.map(|dir| EntryName {
-                    dir: self.dirs[dir],
-                    name: name.clone(),
-                });
+                let [source, target] = dirs.map(|dir| EntryName::new(self.dirs[dir], name.clone()));
                 let renamed = (self.client).rename(RenameEntry { source, target }, Replace::Never);
                 Ok(self.runtime.block_on(renamed)?)
             }
@@ -153,12 +150,11 @@ impl Tree<'_> {
                 count_steps().zip(&before).all(|(now, then)| now > *then)
             })?;
             let before = Vec::from_iter(count_steps());
-            let request = BeginSnapshot {
-                tree: self.top,
-                name: Name::new(round.to_string())?,
-                origin: SnapshotOrigin::Request,
-                copy_of: None,
-            };
+            let request = BeginSnapshot::new(
+                self.top,
+                Name::new(round.to_string())?,
+                SnapshotOrigin::Request,
+            );
             let began = Instant::now();
             let found = self.runtime.block_on(async {
                 let progress = SnapshotProgress::default();

@@ -100,12 +100,11 @@ fn take_snapshot(
     name: &str,
 ) -> Result<MerkleDigest> {
     runtime.block_on(async {
-        let request = BeginSnapshot {
-            tree: client.resolve(path, FollowLast::Yes).await?.inode,
-            name: Name::new(name)?,
-            origin: SnapshotOrigin::Request,
-            copy_of: None,
-        };
+        let request = BeginSnapshot::new(
+            client.resolve(path, FollowLast::Yes).await?.inode,
+            Name::new(name)?,
+            SnapshotOrigin::Request,
+        );
         let progress = SnapshotProgress::default();
         let info = client.create_snapshot(request, &progress).await?;
         Ok(client.digest_snapshot(info.id.root, &progress).await?)

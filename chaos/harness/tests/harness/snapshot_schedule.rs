@@ -100,12 +100,7 @@ fn schedule_takes_digests_and_prunes_snapshots() -> Result<()> {
     let (tree, removed) = (make_directory("tree")?, make_directory("removed")?);
     fs::write(cluster.mount().join("tree/file"), [7; 100_000])?;
     let (name, origin) = (Name::new("by-hand")?, SnapshotOrigin::Request);
-    let request = BeginSnapshot {
-        tree,
-        name,
-        origin,
-        copy_of: None,
-    };
+    let request = BeginSnapshot::new(tree, name, origin);
     runtime.block_on(client.create_snapshot(request, &Default::default()))?;
     runtime.block_on(client.schedule_snapshots(tree, Some(SCHEDULE)))?;
     let slower = SnapshotSchedule {

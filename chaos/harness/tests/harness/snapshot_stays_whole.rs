@@ -40,12 +40,7 @@ fn content_of(file: &str) -> Vec<u8> {
 
 fn begin_request(tree: InodeId) -> Result<BeginSnapshot> {
     let (name, origin) = (Name::new("monday")?, SnapshotOrigin::Request);
-    Ok(BeginSnapshot {
-        tree,
-        name,
-        origin,
-        copy_of: None,
-    })
+    Ok(BeginSnapshot::new(tree, name, origin))
 }
 
 struct SnapshotBench {

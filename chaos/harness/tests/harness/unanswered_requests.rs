@@ -60,11 +60,7 @@ fn a_repeated_request_gets_its_first_answer_from_a_restarted_shard() -> Result<(
     let rpc = eggs_rpc::Client::new(cluster.credentials()?, "repeats", ClientLimits::default());
     let client = ClusterClient::new(rpc, vec![cluster.registry()]);
     runtime.block_on(client.refresh_map(BOUND))?;
-    let unlink = UnlinkFile {
-        dir: ROOT,
-        name: Name::new("x")?,
-        expected: None,
-    };
+    let unlink = UnlinkFile::new(ROOT, Name::new("x")?);
     let send = |sequence| -> Result<ShardReply, GroupError> {
         let (shard, change) = (ROOT.shard(), unlink.clone().into());
         let id = RequestId {

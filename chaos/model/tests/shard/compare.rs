@@ -241,13 +241,7 @@ fn old_versions(cluster: &Cluster, dir: InodeId) -> Vec<ModelVersion> {
 }
 
 pub fn extents(cluster: &Cluster, file: InodeId) -> Vec<Extent> {
-    let query = ShardQuery::Extents {
-        file,
-        offset: 0,
-        limit: 4096,
-        cookie: None,
-        version: None,
-    };
+    let query = ShardQuery::current_extents(file, 0, 4096);
     match cluster.query(&query) {
         Ok(ShardReply::Extents { extents, .. }) => extents,
         other => panic!("{other:?}"),

@@ -27,14 +27,7 @@ use eggs_proto::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-pub const NEW: NewAttributes = NewAttributes {
-    mode: 0o755,
-    uid: 0,
-    gid: 0,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+pub const NEW: NewAttributes = NewAttributes::new(0o755, 0, 0);
 const SCHEME: Scheme = Scheme { data: 2, parity: 2 };
 /// The scheme of converted extents.
 pub const COPIES: Scheme = Scheme { data: 1, parity: 2 };
@@ -320,11 +313,7 @@ impl Run {
 
     fn unlink(&mut self, at: Entry) -> (Outcome, Outcome) {
         let expected = self.model.unlink(&at);
-        let real = self.change(UnlinkFile {
-            dir: at.dir,
-            name: at.name,
-            expected: None,
-        });
+        let real = self.change(UnlinkFile::new(at.dir, at.name));
         (real, expected)
     }
 

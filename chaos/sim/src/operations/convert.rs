@@ -15,13 +15,7 @@ use crate::random::Random;
 impl Act {
     pub(super) async fn convert(&self, random: &mut Random) -> Outcome<()> {
         let (place, file) = self.file_with_blocks(random)?;
-        let query = ShardQuery::Extents {
-            file,
-            offset: 0,
-            limit: 100,
-            cookie: None,
-            version: None,
-        };
+        let query = ShardQuery::current_extents(file, 0, 100);
         let ShardReply::Extents { mut extents, .. } = self.query(file, query).await? else {
             return Ok(());
         };

@@ -46,10 +46,7 @@ impl Act {
                 replace: Replace::Files,
             },
             None => CdcOperation::MakeDirectory {
-                entry: EntryName {
-                    dir: into,
-                    name: any_name(random),
-                },
+                entry: EntryName::new(into, any_name(random)),
                 attributes: ATTRIBUTES,
                 shard: None,
                 default_acl: Default::default(),
@@ -64,10 +61,7 @@ impl Act {
         let Some([(into, _), (_, source)]) = self.two_directories(random) else {
             return Ok(());
         };
-        let target = EntryName {
-            dir: into,
-            name: any_name(random),
-        };
+        let target = EntryName::new(into, any_name(random));
         let operation = CdcOperation::Rename {
             source,
             target,

@@ -33,14 +33,7 @@ pub(crate) use snapshots::delete_all_snapshots;
 const TIMEOUT_S: u64 = 40;
 
 /// Attributes of new files and directories.
-pub(crate) const ATTRIBUTES: NewAttributes = NewAttributes {
-    mode: 0o755,
-    uid: 1,
-    gid: 2,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+pub(crate) const ATTRIBUTES: NewAttributes = NewAttributes::new(0o755, 1, 2);
 
 /// Runs an operation of the plan.
 pub(crate) async fn operate(client: Rc<Client>, operation: Operation, dice: u64) {
@@ -125,10 +118,7 @@ impl Act {
 
     fn any_entry(&self, random: &mut Random) -> EntryName {
         let dir = self.directory(random);
-        EntryName {
-            dir,
-            name: any_name(random),
-        }
+        EntryName::new(dir, any_name(random))
     }
 
     /// Usually an existing name.

@@ -198,10 +198,7 @@ impl Act {
             self.client.transact(operation, self.deadline_us).await?;
             return Ok(());
         }
-        let target = EntryName {
-            dir: entry.dir,
-            name: any_name(random),
-        };
+        let target = EntryName::new(entry.dir, any_name(random));
         let over = known(&target).filter(|_| random.permille(300));
         let change = HardLink {
             dir: entry.dir,

@@ -153,13 +153,7 @@ impl Act {
 
     /// Reads a file: its extents, then enough blocks of each.
     pub(super) async fn read_file(&self, file: InodeId) -> Outcome<()> {
-        let query = ShardQuery::Extents {
-            file,
-            offset: 0,
-            limit: 100,
-            cookie: None,
-            version: None,
-        };
+        let query = ShardQuery::current_extents(file, 0, 100);
         let ShardReply::Extents { extents, .. } = self.query(file, query).await? else {
             return Ok(());
         };

@@ -16,13 +16,7 @@ impl Act {
         let Some(file) = known else {
             return Ok(());
         };
-        let query = ShardQuery::Extents {
-            file,
-            offset: 0,
-            limit: 100,
-            cookie: None,
-            version: None,
-        };
+        let query = ShardQuery::current_extents(file, 0, 100);
         let reply = self
             .client
             .query(file.shard(), query, self.deadline_us)

@@ -47,12 +47,7 @@ impl Act {
             1 => random.pick(&known).map_or(InodeId::ROOT, |id| id.tree),
             _ => self.directory(random),
         };
-        let begin = BeginSnapshot {
-            tree,
-            name: any_name(random),
-            origin: SnapshotOrigin::Request,
-            copy_of: None,
-        };
+        let begin = BeginSnapshot::new(tree, any_name(random), SnapshotOrigin::Request);
         let reply = client.change(tree.shard(), begin, self.deadline_us).await?;
         let ShardReply::Snapshot(info) = reply else {
             return Err(Failure::TooLate);

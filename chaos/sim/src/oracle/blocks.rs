@@ -97,13 +97,7 @@ impl World {
     }
 
     fn gather_file(&mut self, shard: ShardId, file: InodeId, blocks: &mut Blocks) {
-        let query = ShardQuery::Extents {
-            file,
-            offset: 0,
-            limit: 1000,
-            cookie: None,
-            version: None,
-        };
+        let query = ShardQuery::current_extents(file, 0, 1000);
         let Ok(ShardReply::Extents { extents, .. }) = self.look(shard, &query) else {
             return;
         };

@@ -79,13 +79,7 @@ impl World {
 
     /// Returns true if the extent that the shard has at an offset fits this content.
     fn has_extent(&mut self, file: InodeId, offset: u64, parts: &[Part]) -> bool {
-        let query = ShardQuery::Extents {
-            file,
-            offset,
-            limit: 1,
-            cookie: None,
-            version: None,
-        };
+        let query = ShardQuery::current_extents(file, offset, 1);
         let Ok(ShardReply::Extents { extents, .. }) = self.peek(file.shard(), &query) else {
             return false;
         };

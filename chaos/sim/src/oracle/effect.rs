@@ -96,10 +96,7 @@ pub(super) enum OnInodes<'a> {
 }
 
 fn at(dir: InodeId, name: &Name) -> EntryName {
-    EntryName {
-        dir,
-        name: name.clone(),
-    }
+    EntryName::new(dir, name.clone())
 }
 
 fn inline(content: &[u8]) -> Vec<Part> {

@@ -143,13 +143,7 @@ impl World {
                     continue;
                 }
                 InodeKind::Symlink => ShardQuery::ReadLink { inode },
-                InodeKind::File => ShardQuery::Extents {
-                    file: inode,
-                    offset: 0,
-                    limit: LIST_ENTRIES_MAX,
-                    cookie: None,
-                    version: None,
-                },
+                InodeKind::File => ShardQuery::current_extents(inode, 0, LIST_ENTRIES_MAX),
             };
             let _checked = self.look(inode.shard(), &content);
         }

@@ -87,10 +87,7 @@ impl World {
         name: &Name,
         answer: &Result<ShardReply, Refusal>,
     ) -> Result<(), String> {
-        let entry = EntryName {
-            dir,
-            name: name.clone(),
-        };
+        let entry = EntryName::new(dir, name.clone());
         let expected = self.oracle.names.get(&entry);
         let seen = match answer {
             Ok(ShardReply::Dentry(dentry)) => {
@@ -122,10 +119,7 @@ impl World {
         };
         let mut at = dir;
         for (name, dentry) in names.iter().zip(dentries) {
-            let entry = EntryName {
-                dir: at,
-                name: name.clone(),
-            };
+            let entry = EntryName::new(at, name.clone());
             let expected = self.oracle.names.get(&entry);
             if expected != Some(dentry.inode) {
                 return Err(format!(

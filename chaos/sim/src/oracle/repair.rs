@@ -39,13 +39,7 @@ impl World {
                 continue;
             };
             for file in inodes {
-                let query = ShardQuery::Extents {
-                    file,
-                    offset: 0,
-                    limit: 1000,
-                    cookie: None,
-                    version: None,
-                };
+                let query = ShardQuery::current_extents(file, 0, 1000);
                 if self.oracle.deadlines.contains_key(&file) {
                     continue; // transient
                 }

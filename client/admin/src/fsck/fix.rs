@@ -118,13 +118,6 @@ async fn open_lost_and_found(client: &Client) -> Result<InodeId, ClientError> {
         Err(ClientError::Refused(Refusal::NotFound)) => {}
         Err(error) => return Err(error),
     }
-    let attributes = NewAttributes {
-        mode: 0o700,
-        uid: 0,
-        gid: 0,
-        mtime: None,
-        atime: None,
-        umask: None,
-    };
+    let attributes = NewAttributes::new(0o700, 0, 0);
     client.make_directory(root, &name, attributes).await
 }

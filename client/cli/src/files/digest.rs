@@ -1,6 +1,5 @@
 //! The verb `eggscli snapshot digest --local`, which needs no cluster.
 
-use std::fmt::{self, Display};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +13,8 @@ use crate::output::{OutputFormat, VerbResult};
 use crate::progress::show_while;
 
 /// A digest, and how much was read for it.
-#[derive(Serialize)]
+#[derive(Serialize, derive_more::Display)]
+#[display("{digest}")]
 pub(super) struct DigestReport {
     pub(super) digest: String,
     pub(super) hashed_files: u64,
@@ -28,12 +28,6 @@ impl DigestReport {
             hashed_files: progress.hashed_files.load(Ordering::Relaxed),
             hashed_bytes: progress.hashed_bytes.load(Ordering::Relaxed),
         }
-    }
-}
-
-impl Display for DigestReport {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.digest)
     }
 }
 

@@ -273,10 +273,7 @@ mod tests {
             kind: VersionKind::Version,
         };
         Versions {
-            entry: EntryName {
-                dir: InodeId::ROOT,
-                name: name.clone(),
-            },
+            entry: EntryName::new(InodeId::ROOT, name.clone()),
             current: current.map(|inode| Dentry {
                 inode,
                 created: Time(100),

@@ -65,16 +65,15 @@ mod tests {
             state: BlockState::Stored,
         };
         let scheme = Scheme { data: 2, parity: 1 };
-        Extent {
-            offset: 4096,
-            size: 9000,
-            body: ExtentBody::Blocks {
+        Extent::whole(
+            4096,
+            9000,
+            ExtentBody::Blocks {
                 class: StorageClass::Flash,
                 layout: ExtentLayout::for_size(9000, scheme, 1 << 20),
                 blocks: (1..=3).map(block).collect(),
             },
-            slice: None,
-        }
+        )
     }
 
     fn blocks(extent: &mut Extent) -> &mut Vec<ExtentBlock> {

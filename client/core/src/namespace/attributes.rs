@@ -27,11 +27,7 @@ impl Client {
 /// from its directory, and has no umask.
 pub fn own_attributes(mode: u32) -> NewAttributes {
     NewAttributes {
-        mode,
-        uid: geteuid().as_raw(),
-        gid: getegid().as_raw(),
-        mtime: None,
-        atime: None,
         umask: Some(0),
+        ..NewAttributes::new(mode, geteuid().as_raw(), getegid().as_raw())
     }
 }

@@ -7,11 +7,8 @@ use std::collections::BTreeMap;
 
 use eggs_proto::shard::FrozenInode;
 use eggs_proto::{Attributes, InodeId, Name};
-use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 
-use super::REQUESTS_IN_FLIGHT;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::fold_tree;

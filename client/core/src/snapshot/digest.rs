@@ -3,16 +3,14 @@
 //! **Invariant:** the digest of a directory is stored after those of its entries. So a tree whose
 //! top has a digest has all of them.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use eggs_proto::shard::{EntryDetails, FrozenEntry, FrozenInode, FrozenSelection, StoreDigests};
 use eggs_proto::snapshot::{FROZEN_BATCH_MAX, MerkleDigest};
-use eggs_proto::{FileTime, InodeId, InodeKind, Name, ShardId, Xattr};
+use eggs_proto::{InodeId, InodeKind, ShardId};
 use futures::TryStreamExt as _;
-use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 
 use super::listing::check_complete;
@@ -20,8 +18,8 @@ use super::merkle::kind_mode;
 use super::pacer::RowPacer;
 use super::record::{group_by_shard, run_all};
 use super::{
-    CHUNK_BYTES, ContentHasher, DigestDetail, FingerprintHasher, HashedEntry, REQUESTS_IN_FLIGHT,
-    SnapshotProgress, full_mode, hash_bytes,
+    CHUNK_BYTES, ContentHasher, DigestDetail, FingerprintHasher, HashedEntry, SnapshotProgress,
+    full_mode, hash_bytes,
 };
 use crate::client::Client;
 use crate::error::ClientError;

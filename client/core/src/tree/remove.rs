@@ -3,13 +3,11 @@
 //! **Invariant:** a listing pauses for its subdirectories, so a wide directory needs little memory.
 
 use std::ffi::OsStr;
-use std::mem::take;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use eggs_proto::shard::DirectoryCursor;
 use eggs_proto::{InodeId, Name, Refusal};
-use futures::future::try_join_all;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;

@@ -47,7 +47,7 @@ impl Client {
         if old.inode.kind() == InodeKind::Symlink {
             let target = self.read_link(old.inode).await?;
             let symlink = self
-                .symlink(dir, name, &target, copy_attributes(&old))
+                .symlink(dir, name, &target, NewAttributes::copy_of(&old))
                 .await?;
             return self.copy_xattrs(&old, symlink).await;
         }
@@ -55,7 +55,7 @@ impl Client {
         if replace == Replace::Never && self.lookup(dir, name).await.is_ok() {
             return Err(Refusal::Exists.into());
         }
-        let mut writer = self.create(dir, copy_attributes(&old), &name.to_string());
+        let mut writer = self.create(dir, NewAttributes::copy_of(&old), &name.to_string());
         let copied = self.publish_copy(&mut writer, &old, name, replace).await;
         if copied.is_err() {
             let _ = writer.abort().await; // an abandoned transient file expires anyway
@@ -87,7 +87,7 @@ impl Client {
         }
         let old = self.stat(step.inode).await?;
         let made = self
-            .make_directory(parent, name, copy_attributes(&old))
+            .make_directory(parent, name, NewAttributes::copy_of(&old))
             .await?;
         self.copy_xattrs(&old, made).await
     }
@@ -115,16 +115,5 @@ impl Client {
         }
         let published = writer.publish_as(name, replace, AttributeChange::default());
         Ok(published.await?.inode)
-    }
-}
-
-const fn copy_attributes(old: &Attributes) -> NewAttributes {
-    NewAttributes {
-        mode: old.mode,
-        uid: old.uid,
-        gid: old.gid,
-        mtime: Some(old.mtime),
-        atime: Some(old.atime),
-        umask: None,
     }
 }

@@ -20,14 +20,7 @@ const PAGE: u64 = PAGE_BYTES as u64;
 /// A writer with the turn meets a conflict only if it has lost the turn meanwhile.
 const CONFLICTS_MAX: u32 = 8;
 /// Attributes of a transient file whose content moves into another file.
-pub(super) const NO_ATTRIBUTES: NewAttributes = NewAttributes {
-    mode: 0o600,
-    uid: 0,
-    gid: 0,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+pub(super) const NO_ATTRIBUTES: NewAttributes = NewAttributes::new(0o600, 0, 0);
 
 /// The file that a commit changes.
 #[derive(Clone, Copy, Debug)]

@@ -141,11 +141,13 @@ fn with_change(old: NewAttributes, change: AttributeChange) -> NewAttributes {
         Some(NewTime::At(time)) => Some(time),
     };
     NewAttributes {
-        mode: change.mode.unwrap_or(old.mode),
-        uid: change.uid.unwrap_or(old.uid),
-        gid: change.gid.unwrap_or(old.gid),
         mtime: time(old.mtime, change.mtime),
         atime: time(old.atime, change.atime),
         umask: old.umask,
+        ..NewAttributes::new(
+            change.mode.unwrap_or(old.mode),
+            change.uid.unwrap_or(old.uid),
+            change.gid.unwrap_or(old.gid),
+        )
     }
 }

@@ -72,16 +72,8 @@ impl Client {
             ExtentBody::Inline(bytes) => bytes.clone().into(),
             ExtentBody::Blocks { .. } => {
                 let (size, body) = (start.saturating_add(*size), body.clone());
-                self.read_verified(
-                    file,
-                    &Extent {
-                        offset,
-                        size,
-                        body,
-                        slice: None,
-                    },
-                )
-                .await?
+                self.read_verified(file, &Extent::whole(offset, size, body))
+                    .await?
             }
         };
         let range = *start as usize..start.saturating_add(*size) as usize;

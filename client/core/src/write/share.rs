@@ -260,12 +260,7 @@ mod tests {
             layout: ExtentLayout::for_size(size, scheme, 1 << 20),
             blocks: Vec::new(),
         };
-        Extent {
-            offset,
-            size,
-            body,
-            slice: None,
-        }
+        Extent::whole(offset, size, body)
     }
 
     #[test]

@@ -18,14 +18,7 @@ use tempfile::TempDir;
 use crate::blocks::Blocks;
 use crate::node::{Node, Running, World};
 
-pub const NEW: NewAttributes = NewAttributes {
-    mode: 0o644,
-    uid: 1,
-    gid: 2,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+pub const NEW: NewAttributes = NewAttributes::new(0o644, 1, 2);
 
 pub struct Cluster {
     pub world: Arc<World>,

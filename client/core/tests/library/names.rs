@@ -28,14 +28,8 @@ async fn a_descent_stays_below_its_directory() {
     // Its attributes are on another shard than its name.
     let moved = put(&client, ROOT, "m", b"xy").await.inode;
     let entry = RenameEntry {
-        source: EntryName {
-            dir: ROOT,
-            name: name("m"),
-        },
-        target: EntryName {
-            dir: b,
-            name: name("m"),
-        },
+        source: EntryName::new(ROOT, name("m")),
+        target: EntryName::new(b, name("m")),
     };
     client.rename(entry, Replace::Never).await.unwrap();
     let names = |path: &str| path.split(' ').map(name).collect::<Vec<_>>();
@@ -140,10 +134,7 @@ async fn renames_go_to_a_shard_or_to_the_coordinator() {
     let client = cluster.client().await;
     let dir = client.make_directory(ROOT, &name("d"), NEW).await.unwrap();
     let file = put(&client, ROOT, "f", b"x").await.inode;
-    let entry = |dir, text| EntryName {
-        dir,
-        name: name(text),
-    };
+    let entry = |dir, text| EntryName::new(dir, name(text));
     let moves = [
         (entry(ROOT, "f"), entry(ROOT, "g")),
         (entry(ROOT, "g"), entry(dir, "h")),
@@ -227,10 +218,7 @@ async fn policies_are_inherited_and_attributes_change() {
         PolicyKind::Inline,
     );
     client.set_policy(c, Policy::Inline(from_c)).await.unwrap();
-    let entry = |(dir, text): (InodeId, &str)| EntryName {
-        dir,
-        name: name(text),
-    };
+    let entry = |(dir, text): (InodeId, &str)| EntryName::new(dir, name(text));
     let rename = |source: (InodeId, &str), target: (InodeId, &str)| RenameEntry {
         source: entry(source),
         target: entry(target),
@@ -337,10 +325,7 @@ async fn exchange_works_across_directories() {
     let d = client.make_directory(ROOT, &name("d"), NEW).await.unwrap();
     let e = client.make_directory(d, &name("e"), NEW).await.unwrap();
     let f = put(&client, ROOT, "f", b"x").await.inode;
-    let entry = |dir, text| EntryName {
-        dir,
-        name: name(text),
-    };
+    let entry = |dir, text| EntryName::new(dir, name(text));
     let pair = RenameEntry {
         source: entry(ROOT, "f"),
         target: entry(d, "e"),
@@ -364,10 +349,7 @@ async fn a_file_has_names_in_several_directories() {
     let client = cluster.client().await;
     let a = client.make_directory(ROOT, &name("a"), NEW).await.unwrap();
     let file = put(&client, ROOT, "f", b"x").await.inode;
-    let at = |dir, text: &str| EntryName {
-        dir,
-        name: name(text),
-    };
+    let at = |dir, text: &str| EntryName::new(dir, name(text));
     for target in [at(ROOT, "g"), at(a, "f")] {
         client.hard_link(at(ROOT, "f"), target, file).await.unwrap();
     }

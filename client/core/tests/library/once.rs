@@ -19,10 +19,7 @@ async fn retry_recovers_a_lost_reply() {
         let (a, b) = (name(&format!("a{i}")), name(&format!("b{i}")));
         let bytes = noise(2_000_000, i);
         let published = put(&client, root, &a.to_string(), &bytes).await;
-        let entry = |name: &eggs_proto::Name| EntryName {
-            dir: root,
-            name: name.clone(),
-        };
+        let entry = |name: &eggs_proto::Name| EntryName::new(root, name.clone());
         let (source, target) = (entry(&a), entry(&b));
         client
             .rename(RenameEntry { source, target }, Replace::Never)

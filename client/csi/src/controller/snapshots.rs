@@ -80,12 +80,11 @@ impl VolumeStore {
         if let Some(existing) = self.find_snapshot(of).await? {
             return Ok(existing);
         }
-        let request = BeginSnapshot {
-            tree: self.find_ready(&of.volume).await?.1,
-            name: of.name.clone(),
-            origin: SnapshotOrigin::Request,
-            copy_of: None,
-        };
+        let request = BeginSnapshot::new(
+            self.find_ready(&of.volume).await?.1,
+            of.name.clone(),
+            SnapshotOrigin::Request,
+        );
         let progress = SnapshotProgress::default();
         let made = Box::pin(self.client.create_snapshot(request, &progress)).await;
         made.or_status(format_args!("create snapshot {of}"))

@@ -366,7 +366,7 @@ impl FileSystem {
             client.unlink(place.dir, &place.name, None).await?;
         }
         let near = replaces.unwrap_or(place.dir);
-        let mut attributes = new_attributes(&file.attributes);
+        let mut attributes = NewAttributes::copy_of(&file.attributes);
         attributes.mtime = node.chosen_time(file);
         let ctime = attributes.mtime.map(|_| file.attributes.ctime);
         let fresh = || client.create_content(place.dir, near);
@@ -556,16 +556,5 @@ fn classify_result(
         }
         Err(StepError::Cluster(error)) => (StepOutcome::Failed, Errno::from(error)),
         Err(StepError::Local(errno)) => (StepOutcome::Failed, errno),
-    }
-}
-
-pub(crate) const fn new_attributes(of: &Attributes) -> NewAttributes {
-    NewAttributes {
-        mode: of.mode,
-        uid: of.uid,
-        gid: of.gid,
-        mtime: Some(of.mtime),
-        atime: Some(of.atime),
-        umask: None,
     }
 }

@@ -18,7 +18,6 @@ use crate::delegations::{
 use crate::file_system::FileSystem;
 use crate::files::node::{FileNode, FileState};
 use crate::files::quota_claims::QuotaClaim;
-use crate::files::store::new_attributes;
 use crate::kernel::attr::to_node;
 use crate::kernel::errno::{Errno, FsResult};
 use crate::kernel::xattrs::copy_xattrs;
@@ -234,7 +233,7 @@ impl FileSystem {
                 name: file.place.name.clone(),
                 file: Box::new(FinishedFile {
                     content,
-                    attributes: new_attributes(&file.attributes),
+                    attributes: NewAttributes::copy_of(&file.attributes),
                     ctime: file.attributes.ctime,
                 }),
             };

@@ -157,7 +157,7 @@ impl FileSystem {
         for other in others {
             let mut open = other.lock().await?;
             open.core.store_writes_of(owner);
-            drop(self.settle_file(&other, open).await?);
+            drop(Box::pin(self.settle_file(&other, open)).await?);
         }
         Ok(())
     }

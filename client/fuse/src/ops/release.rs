@@ -7,7 +7,7 @@ use eggs_proto::shard::{LockKind, LockRange, LockSpace};
 
 use crate::bugs::{MountBug, planted};
 use crate::file_system::FileSystem;
-use crate::files::node::{FileNode, require_loaded};
+use crate::files::node::require_loaded;
 use crate::kernel::attr::SeenAttributes;
 use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
@@ -24,7 +24,7 @@ impl FileSystem {
     ) -> FsResult<()> {
         let open = self.handles.any_file(handle)?;
         let stored = if open.writes && !planted(MountBug::FlushDropped) {
-            let others = Box::pin(self.store_companions(&open.node, owner)).await;
+            let others = self.store_companions(&open.node, owner).await;
             self.store_at_close(who, &open, owner).await.and(others)
         } else {
             Ok(())

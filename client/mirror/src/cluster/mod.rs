@@ -292,12 +292,7 @@ impl ClusterRound<'_> {
     async fn take_snapshot(&mut self, prefix: &str) -> MirrorResult<Name> {
         let name = Name::new(prefix.to_owned() + &show_date(eggs_rpc::clock::date()))
             .expect("the name is short and plain");
-        let request = BeginSnapshot {
-            tree: self.dir(),
-            name,
-            origin: SnapshotOrigin::Request,
-            copy_of: None,
-        };
+        let request = BeginSnapshot::new(self.dir(), name, SnapshotOrigin::Request);
         self.publish_snapshot(self.record_snapshot(request).await?)
             .await
     }

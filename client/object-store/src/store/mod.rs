@@ -8,11 +8,11 @@ mod parts;
 #[cfg(feature = "object_store_0_13")]
 mod version_0_13;
 
-use std::fmt;
 use std::ops::Range;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use derive_more::Display;
 use eggs_client::{FileTime, Replace};
 use futures::stream::{BoxStream, StreamExt as _};
 use object_store::path::Path;
@@ -32,7 +32,8 @@ const DELETED_AT_ONCE: usize = 16;
 /// A directory of EggsFS as an [`ObjectStore`]. A clone is cheap and shares the client.
 ///
 /// Listings come in the order of keys. The attribute `StorageClass` is refused.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Display)]
+#[display("{tree}")]
 pub struct EggsStore {
     tree: ObjectTree,
 }
@@ -45,12 +46,6 @@ impl EggsStore {
     /// The same objects in terms of EggsFS.
     pub const fn tree(&self) -> &ObjectTree {
         &self.tree
-    }
-}
-
-impl fmt::Display for EggsStore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&self.tree, f)
     }
 }
 

@@ -10,9 +10,9 @@ mod open_upload;
 mod part_writer;
 mod spool;
 
-use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use eggs_client::{Name, ShardId, Time, Xattr};
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,8 @@ pub(crate) use spool::SpoolDirectories;
 pub const PART_NUMBER_MAX: u32 = 10_000;
 
 /// Names an upload. Every client of the tree that knows it may add parts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
+#[display("{:02x}{:032x}", self.shard.0, self.random)]
 pub struct UploadId {
     shard: ShardId,
     random: u128,
@@ -78,12 +79,6 @@ impl UploadId {
             key: key.to_string(),
             upload: self.to_string(),
         }
-    }
-}
-
-impl fmt::Display for UploadId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:02x}{:032x}", self.shard.0, self.random)
     }
 }
 

@@ -11,14 +11,7 @@ mod suite;
 use eggs_client::{Client, InodeId, Name, NewAttributes};
 use eggs_object_store::{EggsStore, ObjectTree};
 
-const NEW: NewAttributes = NewAttributes {
-    mode: 0o755,
-    uid: 0,
-    gid: 0,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+const NEW: NewAttributes = NewAttributes::new(0o755, 0, 0);
 
 /// A store in a new directory of the root.
 async fn store(client: &Client, name: &str) -> EggsStore {

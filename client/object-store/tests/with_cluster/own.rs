@@ -144,13 +144,7 @@ pub async fn parts_become_extents(client: &Client) {
     assert!(keys(&store).await.is_empty(), "parts are not shown");
     assert_eq!(upload.list_parts().await.unwrap().len(), 3);
     let blocks = |file: InodeId| async move {
-        let query = ShardQuery::Extents {
-            file,
-            offset: 0,
-            limit: 100,
-            cookie: None,
-            version: None,
-        };
+        let query = ShardQuery::current_extents(file, 0, 100);
         let ShardReply::Extents { extents, .. } =
             client.shard_query(file.shard(), query).await.unwrap()
         else {

@@ -110,14 +110,7 @@ fn python() -> Command {
 async fn s3_clients_work_against_a_cluster() {
     let cluster = SmallCluster::start();
     let client = cluster.client().await;
-    let new = NewAttributes {
-        mode: 0o755,
-        uid: 0,
-        gid: 0,
-        mtime: None,
-        atime: None,
-        umask: None,
-    };
+    let new = NewAttributes::new(0o755, 0, 0);
     let root = Name::new("s3").unwrap();
     client
         .make_directory(InodeId::ROOT, &root, new)
@@ -152,12 +145,11 @@ async fn s3_clients_work_against_a_cluster() {
 /// The script has filled the bucket `past`. It goes on when that has snapshots.
 async fn with_snapshots(client: &Client, server: &ServerProcess) {
     for path in ["/s3/past", "/s3/past/dir"] {
-        let request = BeginSnapshot {
-            tree: client.resolve(path, FollowLast::Yes).await.unwrap().inode,
-            name: Name::new("monday").unwrap(),
-            origin: SnapshotOrigin::Request,
-            copy_of: None,
-        };
+        let request = BeginSnapshot::new(
+            client.resolve(path, FollowLast::Yes).await.unwrap().inode,
+            Name::new("monday").unwrap(),
+            SnapshotOrigin::Request,
+        );
         let progress = SnapshotProgress::default();
         client.create_snapshot(request, &progress).await.unwrap();
     }

@@ -135,10 +135,7 @@ impl ClusterPlace {
     }
 
     pub(crate) fn entry_name(&self, name: &Name) -> EntryName {
-        EntryName {
-            dir: self.attributes.inode,
-            name: name.clone(),
-        }
+        EntryName::new(self.attributes.inode, name.clone())
     }
 
     fn entry_if_restricted(&self, name: &Name) -> Option<EntryName> {

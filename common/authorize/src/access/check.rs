@@ -32,23 +32,13 @@ pub struct AccessView {
 }
 
 /// Why a request is not permitted, or not yet.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::From)]
 pub enum AccessStop {
     /// The check goes on when [`AccessCheck::record_answer`] has the answer to this query.
+    #[from]
     Ask(ShardQuery),
+    #[from]
     Refuse(Refusal),
-}
-
-impl From<ShardQuery> for AccessStop {
-    fn from(query: ShardQuery) -> Self {
-        Self::Ask(query)
-    }
-}
-
-impl From<Refusal> for AccessStop {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refuse(refusal)
-    }
 }
 
 #[derive(Debug)]

@@ -177,10 +177,7 @@ fn move_charges_only_entered_quotas() {
     tree.bytes = [(dir(1), 55), (dir(9), 3)].into();
     let quotas = [quota(dir(1), 60), quota(dir(9), 100)];
     let name = Name::new("f").unwrap();
-    let entry = |dir| EntryName {
-        dir,
-        name: name.clone(),
-    };
+    let entry = |dir| EntryName::new(dir, name.clone());
     let file = InodeId::new(InodeKind::File, ShardId(0), 7);
     let mut check = |from, to, replace| {
         let demand = QuotaDemand::Moves {

@@ -215,16 +215,15 @@ mod tests {
             },
         };
         let parity = states.len() as u8 - data;
-        Extent {
-            offset: 0,
-            size: 5000,
-            body: ExtentBody::Blocks {
+        Extent::whole(
+            0,
+            5000,
+            ExtentBody::Blocks {
                 class: StorageClass::Hdd,
                 layout: ExtentLayout::for_size(5000, Scheme { data, parity }, 1 << 20),
                 blocks: (1..).zip(states.chars()).map(block).collect(),
             },
-            slice: None,
-        }
+        )
     }
 
     fn facts(map: &ClusterMap) -> DiskFacts {

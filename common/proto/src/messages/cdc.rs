@@ -43,6 +43,12 @@ pub struct EntryName {
     pub name: Name,
 }
 
+impl EntryName {
+    pub const fn new(dir: InodeId, name: Name) -> Self {
+        Self { dir, name }
+    }
+}
+
 /// What a client has seen of a directory before it decided to remove it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemovalCondition {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::storage::kv::WriteBatch;
 use eggs_machine::{
-    ApplyContext, Changes, Fault, Outcome, Scan, ScanDirection, StateMachine, Store, StoreRead,
-    Table, TableSpec, Visit,
+    ApplyContext, Changes, Fault, Outcome, Scan, StateMachine, Store, StoreRead, Table, TableSpec,
+    Visit,
 };
 use eggs_proto::GroupId;
 use openraft::StorageError;
@@ -219,12 +219,7 @@ fn view_is_fixed_at_its_first_read() {
     assert_eq!(view.get(one, b"k").unwrap(), Some(b"2".to_vec()));
     assert_eq!(view.get_many(other, &[b"l".to_vec()]).unwrap(), [None]);
     let mut seen = Vec::new();
-    let scan = Scan {
-        table: one,
-        from: &[],
-        until: None,
-        direction: ScanDirection::Forward,
-    };
+    let scan = Scan::forward(one, &[], None);
     view.scan(scan, &mut |_, value| {
         seen.push(value.to_vec());
         ControlFlow::Continue(())

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use crate::memory_network::MemoryNetwork;
 use eggs_machine::{
-    ApplyContext, Command, CommandHeader, Fault, Outcome, Scan, ScanDirection, StateMachine, Store,
-    StoreRead, Table, TableSpec,
+    ApplyContext, Command, CommandHeader, Fault, Outcome, Scan, StateMachine, Store, StoreRead,
+    Table, TableSpec,
 };
 use eggs_proto::meta::MemberStep;
 use eggs_proto::{GroupId, NodeId, ProcessRole, RequestId, Time};
@@ -42,12 +42,7 @@ impl StateMachine for Counters {
     }
 
     fn is_empty(&self, store: &dyn StoreRead) -> Result<bool, Fault> {
-        let scan = Scan {
-            table: TABLE,
-            from: &[],
-            until: None,
-            direction: ScanDirection::Forward,
-        };
+        let scan = Scan::forward(TABLE, &[], None);
         let mut empty = true;
         store.scan(scan, &mut |_, _| {
             empty = false;

@@ -18,14 +18,7 @@ use eggs_proto::{InodeId, Name, NewAttributes, QuotaRule, Refusal, RequestId, Sh
 
 use model::Version;
 
-pub const ATTRIBUTES: NewAttributes = NewAttributes {
-    mode: 0o755,
-    uid: 1,
-    gid: 2,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+pub const ATTRIBUTES: NewAttributes = NewAttributes::new(0o755, 1, 2);
 
 #[derive(Default)]
 pub struct World {
@@ -138,11 +131,7 @@ impl World {
     }
 
     pub fn unlink(&mut self, entry: &EntryName) -> Result<(), Refusal> {
-        let change = UnlinkFile {
-            dir: entry.dir,
-            name: entry.name.clone(),
-            expected: None,
-        };
+        let change = UnlinkFile::new(entry.dir, entry.name.clone());
         self.change(entry.dir.shard(), change).map(drop)
     }
 
@@ -376,10 +365,7 @@ impl World {
 }
 
 pub fn at(dir: InodeId, name: &str) -> EntryName {
-    EntryName {
-        dir,
-        name: Name::new(name).unwrap(),
-    }
+    EntryName::new(dir, Name::new(name).unwrap())
 }
 
 pub fn mkdir(entry: EntryName) -> CdcOperation {

@@ -29,14 +29,7 @@ use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
-pub const ATTRIBUTES: NewAttributes = NewAttributes {
-    mode: 0o644,
-    uid: 1,
-    gid: 1,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+pub const ATTRIBUTES: NewAttributes = NewAttributes::new(0o644, 1, 1);
 /// The client in the ids of all changes.
 pub const CLIENT: u64 = 4711;
 /// Enough for a busy machine; reached only by failures.
@@ -347,10 +340,7 @@ impl Cluster {
 }
 
 pub fn at(dir: InodeId, name: &str) -> EntryName {
-    EntryName {
-        dir,
-        name: Name::new(name).unwrap(),
-    }
+    EntryName::new(dir, Name::new(name).unwrap())
 }
 
 fn free_ports(count: usize) -> Vec<SocketAddr> {

@@ -195,12 +195,7 @@ fn changes(dir: InodeId, file: InodeId) -> Vec<ShardChange> {
             replace: Replace::Never,
         }
         .into(),
-        UnlinkFile {
-            dir,
-            name: name("newer"),
-            expected: None,
-        }
-        .into(),
+        UnlinkFile::new(dir, name("newer")).into(),
     ]
 }
 
@@ -452,11 +447,7 @@ async fn files_from_other_shards_need_a_place_below_a_root() {
         is_denied(c.shard(other.shard(), asked).await, "a file outside");
     }
     // The old version keeps the file for its readers.
-    let unlink = UnlinkFile {
-        dir: away,
-        name: at(away, "f").name,
-        expected: None,
-    };
+    let unlink = UnlinkFile::new(away, at(away, "f").name);
     c.change(away, unlink).await.unwrap();
     let here = FilePlace::Name(at(away, "f"));
     let found = c.shard(file.shard(), placed(here.clone(), stat)).await;

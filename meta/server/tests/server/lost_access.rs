@@ -43,11 +43,7 @@ async fn restricted_client_restores_only_in_writable_directories() {
     for name in ["write", "read", "secret"] {
         let dir = c.mkdir(at(ROOT, name)).await.unwrap();
         let file = create(&mut c, dir, "file").await.unwrap();
-        let unlink = UnlinkFile {
-            dir,
-            name: at(dir, "file").name,
-            expected: None,
-        };
+        let unlink = UnlinkFile::new(dir, at(dir, "file").name);
         c.change(dir, unlink).await.unwrap();
         let below = c.mkdir(at(dir, "below")).await.unwrap();
         let entry = at(dir, "below");
@@ -104,11 +100,7 @@ async fn a_restricted_client_discards_no_version() {
     let dir = c.mkdir(at(ROOT, "own")).await.unwrap();
     let name = at(dir, "file").name;
     let old = create(&mut c, dir, "file").await.unwrap();
-    let unlink = UnlinkFile {
-        dir,
-        name: name.clone(),
-        expected: None,
-    };
+    let unlink = UnlinkFile::new(dir, name.clone());
     c.change(dir, unlink).await.unwrap();
     let current = create(&mut c, dir, "file").await.unwrap();
     switch(&mut c, &identity(&[(dir, AccessRight::Write)], &[]));

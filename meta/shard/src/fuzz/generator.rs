@@ -441,11 +441,7 @@ impl ChangeGenerator {
                 target: self.content(),
                 attributes: self.attributes(),
             }),
-            4 => C::Unlink(UnlinkFile {
-                dir,
-                name,
-                expected: None,
-            }),
+            4 => C::Unlink(UnlinkFile::new(dir, name)),
             5 if self.below(6) == 0 => C::AddReference(AddReference {
                 file: self.known(bench, dir, &name),
                 source: EntryName { dir, name },

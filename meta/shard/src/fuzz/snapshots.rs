@@ -53,13 +53,7 @@ pub(super) fn draw(dice: &mut ChangeGenerator, bench: &Bench) -> ShardChange {
     match dice.below(12) {
         0..=1 => {
             let origin = SnapshotOrigin::Request;
-            BeginSnapshot {
-                tree,
-                name,
-                origin,
-                copy_of: None,
-            }
-            .into()
+            BeginSnapshot::new(tree, name, origin).into()
         }
         2 => {
             use SnapshotUpdate::{Delete, DeleteHeld, Expire, Hold, Publish, Release, Renew};

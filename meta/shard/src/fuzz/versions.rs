@@ -333,10 +333,7 @@ impl ChangeGenerator {
 
     fn place(&mut self) -> EntryName {
         let dir = self.dir();
-        EntryName {
-            dir: if self.below(3) == 0 { FOREIGN } else { dir },
-            name: self.name(),
-        }
+        EntryName::new(if self.below(3) == 0 { FOREIGN } else { dir }, self.name())
     }
 
     fn ending(&mut self) -> DraftEnding {

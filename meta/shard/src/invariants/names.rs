@@ -40,10 +40,7 @@ impl FsckWalk<'_> {
         if in_place {
             self.check_name_rows(dir, &name, dentry_rows(&record))?;
         }
-        let entry = || EntryName {
-            dir,
-            name: name.clone(),
-        };
+        let entry = || EntryName::new(dir, name.clone());
         if let Some(lock) = record.lock {
             self.page.locks.push(HeldLock {
                 name: entry(),

@@ -43,11 +43,7 @@ impl Sample {
         let small = bench.create_file_as(dir, "small", Replace::Never).unwrap();
         let big = bench.create_big_file("big");
         bench.create_big_file("old");
-        let unlink = UnlinkFile {
-            dir: ROOT,
-            name: name("old"),
-            expected: None,
-        };
+        let unlink = UnlinkFile::new(ROOT, name("old"));
         bench.change(unlink).unwrap();
         let open = bench.create_transient();
         bench.add_extent(open, 0).unwrap();
@@ -241,10 +237,7 @@ fn files_are_compared_with_the_references_of_other_shards() {
     let mut sample = Sample::new();
     let file = sample.small;
     for transaction in [TransactionId(7), TransactionId(8)] {
-        let source = EntryName {
-            dir: sample.dir,
-            name: name("small"),
-        };
+        let source = EntryName::new(sample.dir, name("small"));
         let add = AddReference {
             file,
             source,
@@ -532,11 +525,7 @@ fn state_without_sums_is_served_and_fixed() {
         action: ReleaseAction::RemoveMoved,
         transaction,
     });
-    let unlink = ShardChange::Unlink(UnlinkFile {
-        dir,
-        name: name("big"),
-        expected: None,
-    });
+    let unlink = ShardChange::Unlink(UnlinkFile::new(dir, name("big")));
     sample.bench.while_broken(|bench| {
         for change in [lock, release, unlink] {
             assert!(bench.serve(change).is_ok());

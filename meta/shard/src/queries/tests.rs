@@ -212,12 +212,7 @@ fn content_that_is_kept_with_the_inode_is_shown_as_an_extent() {
     let mut bench = Bench::new();
     let file = bench.create_file("a");
     let size = bench.stat(file).unwrap().size;
-    let whole = Extent {
-        offset: 0,
-        size,
-        body: ExtentBody::Inline(b"content".to_vec()),
-        slice: None,
-    };
+    let whole = Extent::whole(0, size, ExtentBody::Inline(b"content".to_vec()));
     for (offset, extents) in [
         (0, vec![whole.clone()]),
         (size - 1, vec![whole]),
@@ -256,13 +251,7 @@ fn extents_are_asked_of_files_only() {
         (file, Refusal::Invalid(InvalidArgument::Kind)),
         (ROOT, Refusal::IsDirectory),
     ] {
-        let query = ShardQuery::Extents {
-            file,
-            offset: 0,
-            limit: 1,
-            cookie: None,
-            version: None,
-        };
+        let query = ShardQuery::current_extents(file, 0, 1);
         assert_eq!(bench.query(&query), Err(refusal));
     }
 }

@@ -525,6 +525,22 @@ impl InodeRecord {
 }
 
 impl FileRecord {
+    /// The first version of a file that no directory counts or caches.
+    pub(crate) fn new(
+        attributes: CommonAttributes,
+        content: FileContent,
+        lifecycle: FileLifecycle,
+    ) -> Self {
+        Self {
+            attributes,
+            content,
+            lifecycle,
+            cache_owner: None,
+            lineage: None,
+            parents: CountingParents::default(),
+        }
+    }
+
     /// The size of the file or target in bytes, or the device number of a special file.
     pub(crate) fn size(&self) -> u64 {
         match &self.content {
@@ -612,12 +628,11 @@ impl FileContent {
     /// The bytes in the inode record as an extent, if there are any.
     pub(crate) fn to_inline_extent(&self) -> Option<Extent> {
         match self {
-            Self::Whole(bytes) if !bytes.is_empty() => Some(Extent {
-                offset: 0,
-                size: bytes.len() as u64,
-                body: ExtentBody::Inline(bytes.clone()),
-                slice: None,
-            }),
+            Self::Whole(bytes) if !bytes.is_empty() => Some(Extent::whole(
+                0,
+                bytes.len() as u64,
+                ExtentBody::Inline(bytes.clone()),
+            )),
             Self::Whole(_) | Self::Extents { .. } | Self::Target(_) => None,
         }
     }

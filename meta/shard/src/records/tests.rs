@@ -38,16 +38,7 @@ fn check<T: Stored + PartialEq + std::fmt::Debug>(value: &T, expected: Expect) {
 
 #[test]
 fn inode_records_are_pinned() {
-    let file = |lifecycle, content| {
-        InodeRecord::File(FileRecord {
-            attributes: COMMON,
-            content,
-            lifecycle,
-            cache_owner: None,
-            lineage: None,
-            parents: crate::records::CountingParents::default(),
-        })
-    };
+    let file = |lifecycle, content| InodeRecord::File(FileRecord::new(COMMON, content, lifecycle));
     let extents = FileContent::Extents {
         size: 7,
         physical_bytes: 8,
@@ -217,12 +208,7 @@ fn block_records_are_pinned() {
         layout,
         blocks: vec![block],
     };
-    let extent = Extent {
-        offset: 5,
-        size: 6,
-        body,
-        slice: None,
-    };
+    let extent = Extent::whole(5, 6, body);
     let record = ExtentRecord {
         extent,
         write_expiry,

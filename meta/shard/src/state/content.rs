@@ -180,12 +180,8 @@ impl ShardState<'_> {
 
     fn put_pages(&mut self, id: InodeId, start: u64, bytes: &[u8]) -> Result<(), Fault> {
         for (offset, page) in (start..).step_by(PAGE_BYTES).zip(bytes.chunks(PAGE_BYTES)) {
-            let extent = Extent {
-                offset,
-                size: page.len() as u64,
-                body: ExtentBody::Inline(page.to_vec()),
-                slice: None,
-            };
+            let extent =
+                Extent::whole(offset, page.len() as u64, ExtentBody::Inline(page.to_vec()));
             self.put_fresh_extent(id, &ExtentRecord::unshared(extent))?;
         }
         Ok(())

@@ -147,12 +147,7 @@ impl ShardState<'_> {
         } else {
             file.added += 1;
         }
-        let hole = Extent {
-            offset: start,
-            size: edit.size - start,
-            body: ExtentBody::Hole,
-            slice: None,
-        };
+        let hole = Extent::whole(start, edit.size - start, ExtentBody::Hole);
         Ok(self.put_extent(file.id, &ExtentRecord::unshared(hole))?)
     }
 

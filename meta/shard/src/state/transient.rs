@@ -132,14 +132,11 @@ impl OpenTransient {
 
     /// Writes the file back with its old deadline.
     pub(crate) fn close_unextended(self, state: &mut ShardState<'_>) -> OpResult<()> {
-        let file = FileRecord {
-            attributes: self.attributes,
-            content: self.extents(),
-            lifecycle: FileLifecycle::Transient(self.transient),
-            cache_owner: None,
-            lineage: None,
-            parents: crate::records::CountingParents::default(),
-        };
+        let file = FileRecord::new(
+            self.attributes,
+            self.extents(),
+            FileLifecycle::Transient(self.transient),
+        );
         Ok(state.put_over(self.id, self.stored.as_ref(), &InodeRecord::File(file))?)
     }
 
@@ -151,12 +148,8 @@ impl OpenTransient {
         cache_owner: CacheOwner,
     ) -> OpResult<CachedAttributes> {
         let file = FileRecord {
-            attributes: self.attributes,
-            content,
-            lifecycle: FileLifecycle::NAMED,
             cache_owner: Some(cache_owner),
-            lineage: None,
-            parents: crate::records::CountingParents::default(),
+            ..FileRecord::new(self.attributes, content, FileLifecycle::NAMED)
         };
         let cached = CachedAttributes::from_file(&file);
         state.put_over(self.id, self.stored.as_ref(), &InodeRecord::File(file))?;

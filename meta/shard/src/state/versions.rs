@@ -11,9 +11,7 @@ use eggs_proto::{ExpectedFile, InodeId, InodeKind, Refusal, TRANSIENT_MS, Time, 
 
 use super::{ArrivingContent, FileOffset, ShardState, StateReader, shorten_note};
 use crate::queries::extents::encoded_bytes;
-use crate::records::{
-    CountingParents, ExtentRecord, FileLineage, FileRecord, InodeRecord, KeptVersion,
-};
+use crate::records::{ExtentRecord, FileLineage, FileRecord, InodeRecord, KeptVersion};
 use crate::result::OpResult;
 
 /// An edited file leaves old versions with at most this many bytes of extents in
@@ -165,16 +163,16 @@ impl ShardState<'_> {
         let attributes = after.to_stat(id);
         self.put_file(id, after)?;
         let old = FileRecord {
-            attributes: before.attributes,
-            content: before.content.clone(),
-            lifecycle: before.lifecycle.clone(),
-            cache_owner: None,
-            parents: CountingParents::default(),
             lineage: Some(FileLineage {
                 origin: Some(id),
                 shared_bytes: self.omit_shared(old_id, &retired.extents, &retired.new_extents),
                 ..FileLineage::default()
             }),
+            ..FileRecord::new(
+                before.attributes,
+                before.content.clone(),
+                before.lifecycle.clone(),
+            )
         };
         let away = if is_kept {
             self.copy_xattrs(id, old_id)?;

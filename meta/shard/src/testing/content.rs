@@ -11,10 +11,7 @@ use eggs_proto::{ExtentBody, ExtentLayout, InodeId, QuotaRule, Refusal, Scheme};
 use super::{Bench, NEW, ROOT, extent_request, name, proofs};
 
 pub(crate) fn place(text: &str) -> EntryName {
-    EntryName {
-        dir: ROOT,
-        name: name(text),
-    }
+    EntryName::new(ROOT, name(text))
 }
 
 /// A commit of client 1 to a published file.

@@ -32,14 +32,7 @@ pub(crate) use content::{commit, place, replace, terms};
 pub(crate) const ROOT: InodeId = InodeId::ROOT;
 pub(crate) const T1: TransactionId = TransactionId(1);
 pub(crate) const T2: TransactionId = TransactionId(2);
-pub(crate) const NEW: NewAttributes = NewAttributes {
-    mode: 0o644,
-    uid: 10,
-    gid: 20,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+pub(crate) const NEW: NewAttributes = NewAttributes::new(0o644, 10, 20);
 
 pub(crate) type Answer = Result<ShardReply, Refusal>;
 
@@ -311,13 +304,7 @@ impl Bench {
     }
 
     pub(crate) fn extents(&self, file: InodeId) -> Vec<eggs_proto::Extent> {
-        let query = ShardQuery::Extents {
-            file,
-            offset: 0,
-            limit: 1000,
-            cookie: None,
-            version: None,
-        };
+        let query = ShardQuery::current_extents(file, 0, 1000);
         match self.query_as(PeerRole::Server, &query) {
             Ok(ShardReply::Extents { extents, .. }) => extents,
             other => panic!("{other:?}"),

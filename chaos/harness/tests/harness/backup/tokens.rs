@@ -53,21 +53,11 @@ async fn one(
     moves: &AtomicU64,
 ) -> Result<()> {
     let token = name(token)?;
-    let attributes = NewAttributes {
-        mode: 0o644,
-        uid: 0,
-        gid: 0,
-        mtime: None,
-        atime: None,
-        umask: None,
-    };
+    let attributes = NewAttributes::new(0o644, 0, 0);
     let mut writer = client.create(dirs[number % dirs.len()], attributes, "tokens");
     let made = writer.publish_as(&token, Replace::Never, AttributeChange::default());
     made.await.context("make a token")?;
-    let entry = |at: usize| EntryName {
-        dir: dirs[at % dirs.len()],
-        name: token.clone(),
-    };
+    let entry = |at: usize| EntryName::new(dirs[at % dirs.len()], token.clone());
     for at in number.. {
         if stop.load(Ordering::Relaxed) {
             break;

@@ -287,8 +287,5 @@ impl Run {
 }
 
 fn place(at: &Entry) -> EntryName {
-    EntryName {
-        dir: at.dir,
-        name: at.name.clone(),
-    }
+    EntryName::new(at.dir, at.name.clone())
 }

@@ -60,12 +60,11 @@ impl Run {
     /// Begins a snapshot, and takes its cut.
     fn begin(&mut self, tree: InodeId, name: &Name) -> (Outcome, Outcome) {
         let expected = self.model.may_begin_snapshot(tree, name);
-        let real = self.cluster.change(BeginSnapshot {
+        let real = self.cluster.change(BeginSnapshot::new(
             tree,
-            name: name.clone(),
-            origin: SnapshotOrigin::Request,
-            copy_of: None,
-        });
+            name.clone(),
+            SnapshotOrigin::Request,
+        ));
         let real = real.map(|reply| {
             let SnapshotInfo { id, name, .. } = *Box::<SnapshotInfo>::try_from(reply).unwrap();
             self.model.begun_snapshot(id, name);

@@ -12,10 +12,7 @@ use eggs_proto::shard::{
 use eggs_proto::{InodeId, InodeKind, Refusal, TransactionId};
 
 fn entry_name(at: &Entry) -> EntryName {
-    EntryName {
-        dir: at.dir,
-        name: at.name.clone(),
-    }
+    EntryName::new(at.dir, at.name.clone())
 }
 
 impl Run {

@@ -63,12 +63,11 @@ struct CreationReport {
 
 pub(super) async fn create_snapshot(context: &VerbContext, args: CreateArgs) -> VerbResult {
     let (action, dir) = ("make a snapshot of", &args.dir);
-    let request = BeginSnapshot {
-        tree: resolve_tree(context, dir, action).await?,
-        name: args.name.clone(),
-        origin: SnapshotOrigin::Request,
-        copy_of: None,
-    };
+    let request = BeginSnapshot::new(
+        resolve_tree(context, dir, action).await?,
+        args.name.clone(),
+        SnapshotOrigin::Request,
+    );
     let progress = SnapshotProgress::default();
     let recording = context.client.create_snapshot(request, &progress);
     let info = match show_while(Box::pin(recording), || show_recording(&progress)).await {

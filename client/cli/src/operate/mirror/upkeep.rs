@@ -1,6 +1,5 @@
 //! The subcommands of `mirror`, which look after continuous mirrors and buckets.
 
-use std::fmt::{self, Display};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
@@ -78,18 +77,13 @@ pub(super) enum MirrorVerb {
 }
 
 /// A text for people, and the same facts for programs.
-#[derive(Serialize)]
+#[derive(Serialize, derive_more::Display)]
 #[serde(transparent)]
+#[display("{text}")]
 struct MirrorReport {
     facts: serde_json::Value,
     #[serde(skip)]
     text: String,
-}
-
-impl Display for MirrorReport {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
 }
 
 impl MirrorVerb {

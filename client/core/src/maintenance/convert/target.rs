@@ -154,12 +154,7 @@ mod tests {
         let mut policies = PolicySet::default();
         policies.age.hdd_after_ms = Some(DAY_MS);
         let offset = 0;
-        let extent = Extent {
-            offset,
-            size,
-            body,
-            slice: None,
-        };
+        let extent = Extent::whole(offset, size, body);
         let outdated =
             OutdatedExtent::detect(extent, &file, Time(WRITTEN.0 + age_ms), &policies, domains)?;
         Some(format!("{} {}", outdated.plan.scheme, outdated.plan.class))
@@ -195,12 +190,7 @@ mod tests {
             let scheme = |parity| Scheme { data: 1, parity };
             let (offset, size, body) = (0, MIB, ExtentBody::Hole);
             let outdated = OutdatedExtent {
-                extent: Extent {
-                    offset,
-                    size,
-                    body,
-                    slice: None,
-                },
+                extent: Extent::whole(offset, size, body),
                 stored: (scheme(from), Hdd),
                 plan: ExtentPlan {
                     scheme: scheme(to),

@@ -62,12 +62,7 @@ impl ModelFile {
                 layout: ExtentLayout::for_size(size, plan.scheme, plan.stripe_bytes),
                 blocks: vec![block],
             };
-            let extent = Extent {
-                offset,
-                size,
-                body,
-                slice: None,
-            };
+            let extent = Extent::whole(offset, size, body);
             self.written += extent.physical_bytes();
             self.extents.insert(offset, extent);
         }
@@ -189,12 +184,7 @@ fn scattered_edit_fits_into_one_request() {
 fn merge_keeps_large_holes() {
     let mut file = ModelFile::with_size(20 * MIB);
     file.clear_range(&(MIB..19 * MIB));
-    let hole = Extent {
-        offset: MIB,
-        size: 18 * MIB,
-        body: ExtentBody::Hole,
-        slice: None,
-    };
+    let hole = Extent::whole(MIB, 18 * MIB, ExtentBody::Hole);
     file.extents.insert(MIB, hole.clone());
     file.overwrite(
         (0..MIB)

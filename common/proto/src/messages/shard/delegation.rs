@@ -160,11 +160,7 @@ impl DelegatedChange {
                 ctime: Some(file.ctime),
                 quota: crate::QuotaRule::Accepted,
             }),
-            DelegatedAction::Unlink { name } => ShardChange::Unlink(UnlinkFile {
-                dir,
-                name,
-                expected: None,
-            }),
+            DelegatedAction::Unlink { name } => ShardChange::Unlink(UnlinkFile::new(dir, name)),
             DelegatedAction::Rename { source, target, .. } => ShardChange::Rename(RenameDentry {
                 dir,
                 source,

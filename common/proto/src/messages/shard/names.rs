@@ -47,6 +47,17 @@ pub struct UnlinkFile {
     pub expected: Option<crate::ExpectedFile>,
 }
 
+impl UnlinkFile {
+    /// Unlinks any file that has the name.
+    pub const fn new(dir: InodeId, name: Name) -> Self {
+        Self {
+            dir,
+            name,
+            expected: None,
+        }
+    }
+}
+
 /// Gives a file or symlink another name in the directory that has its first one (a hard link).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HardLink {

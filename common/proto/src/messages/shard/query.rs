@@ -197,6 +197,17 @@ pub enum ShardQuery {
 }
 
 impl ShardQuery {
+    /// Up to `limit` extents of a published file, from the byte `offset` on.
+    pub const fn current_extents(file: InodeId, offset: u64, limit: u32) -> Self {
+        Self::Extents {
+            file,
+            cookie: None,
+            version: None,
+            offset,
+            limit,
+        }
+    }
+
     /// The inode that it is about; `None` if it is about the whole shard.
     pub fn subject(&self) -> Option<InodeId> {
         match self {

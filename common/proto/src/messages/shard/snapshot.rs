@@ -26,6 +26,18 @@ pub struct BeginSnapshot {
     pub copy_of: Option<SnapshotLineage>,
 }
 
+impl BeginSnapshot {
+    /// A snapshot that is no copy of another one.
+    pub const fn new(tree: InodeId, name: Name, origin: SnapshotOrigin) -> Self {
+        Self {
+            tree,
+            name,
+            origin,
+            copy_of: None,
+        }
+    }
+}
+
 /// Changes a snapshot in its catalog. Refused with `NoSnapshot` if it is gone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpdateSnapshot {

@@ -2,7 +2,7 @@
 //! only its own piece, so an incremental backup stores few new pieces.
 
 use bytes::Bytes;
-use eggs_machine::{Fault, Scan, ScanDirection, StoreRead as _, Table};
+use eggs_machine::{Fault, Scan, StoreRead as _, Table};
 use eggs_proto::image::{Digester, StateKey, TableDigest};
 use std::ops::ControlFlow;
 use xxhash_rust::xxh64::xxh64;
@@ -93,12 +93,7 @@ impl GroupView<'_> {
             Some(after) if after.table == table.0 => [&after.key[..], &[0]].concat(),
             Some(_) | None => Vec::new(),
         };
-        let scan = Scan {
-            table,
-            from: &from,
-            until: None,
-            direction: ScanDirection::Forward,
-        };
+        let scan = Scan::forward(table, &from, None);
         self.scan(scan, visit)
     }
 

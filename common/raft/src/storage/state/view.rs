@@ -181,12 +181,7 @@ impl GroupView<'_> {
         table: Table,
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), Fault> {
-        let scan = Scan {
-            table,
-            from: &[],
-            until: None,
-            direction: ScanDirection::Forward,
-        };
+        let scan = Scan::forward(table, &[], None);
         self.scan(scan, &mut |key, value| {
             if visit(key, value) {
                 ControlFlow::Continue(())

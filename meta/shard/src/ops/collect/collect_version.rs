@@ -102,11 +102,7 @@ mod tests {
     }
 
     fn unlink(bench: &mut Bench, text: &str) {
-        let change = UnlinkFile {
-            dir: ROOT,
-            name: name(text),
-            expected: None,
-        };
+        let change = UnlinkFile::new(ROOT, name(text));
         bench.change(change).unwrap();
     }
 

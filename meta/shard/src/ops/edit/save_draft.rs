@@ -8,7 +8,7 @@ use crate::ops::write::last_content::{
     LastProofs, complete_content, growth_of, take_content, verify_last,
 };
 use crate::prepare::PrepareContext;
-use crate::records::{CommonAttributes, CountingParents, FileLifecycle, FileRecord, InodeRecord};
+use crate::records::{CommonAttributes, FileLifecycle, FileRecord, InodeRecord};
 use crate::result::OpResult;
 use crate::state::{FileOffset, OpenDirectory, OpenTransient, ShardState, StateReader};
 
@@ -52,14 +52,11 @@ impl Operation for SaveDraft {
                 (file, state.read().file(file)?.attributes.mode),
             )?;
         }
-        let mut file = FileRecord {
+        let mut file = FileRecord::new(
             attributes,
             content,
-            lifecycle: FileLifecycle::Transient(open.transient),
-            cache_owner: None,
-            parents: CountingParents::default(),
-            lineage: None,
-        };
+            FileLifecycle::Transient(open.transient),
+        );
         state.renew_draft(id, &mut file, self.terms.clone())?;
         let attributes = file.to_stat(id);
         state.put_over(id, open.stored.as_ref(), &InodeRecord::File(file))?;

@@ -31,12 +31,12 @@ impl Operation for CreateSymlink {
         let inode = state.fresh_inode(InodeKind::Symlink);
         let attributes = state.inherit_attributes(inode, self.attributes, &dir)?;
         let record = FileRecord {
-            attributes,
-            content: FileContent::Target(self.target),
-            lifecycle: FileLifecycle::NAMED,
             cache_owner: Some(dir.cache_owner(&self.name)),
-            lineage: None,
-            parents: crate::records::CountingParents::default(),
+            ..FileRecord::new(
+                attributes,
+                FileContent::Target(self.target),
+                FileLifecycle::NAMED,
+            )
         };
         let cached = CachedAttributes::from_file(&record);
 

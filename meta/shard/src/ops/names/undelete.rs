@@ -92,11 +92,7 @@ mod tests {
     }
 
     fn unlink(bench: &mut Bench, text: &str) -> OldVersion {
-        let unlink = UnlinkFile {
-            dir: ROOT,
-            name: name(text),
-            expected: None,
-        };
+        let unlink = UnlinkFile::new(ROOT, name(text));
         bench.change(unlink).unwrap();
         let newest = bench.versions(ROOT).into_iter();
         newest.max_by_key(|version| version.removed).unwrap()

@@ -99,12 +99,7 @@ impl Operation for BeginRepair {
             layout: copies,
             blocks: named,
         };
-        let extent = Extent {
-            offset: 0,
-            size: layout.block_bytes(),
-            body,
-            slice: None,
-        };
+        let extent = Extent::whole(0, layout.block_bytes(), body);
         scratch.append_extent(state, extent, expiry)?;
         let file = scratch.id;
         scratch.close(state)?;
@@ -180,14 +175,7 @@ fn create_scratch(
     target: &RepairTarget,
     cookie: Cookie,
 ) -> OpResult<OpenTransient> {
-    let attributes = NewAttributes {
-        mode: 0,
-        uid: 0,
-        gid: 0,
-        mtime: None,
-        atime: None,
-        umask: None,
-    };
+    let attributes = NewAttributes::new(0, 0, 0);
     Ok(OpenTransient {
         attributes: CommonAttributes::new(&attributes, state.now)?,
         id: state.fresh_inode(InodeKind::File),

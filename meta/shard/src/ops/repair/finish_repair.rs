@@ -330,11 +330,7 @@ mod tests {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
         let begun = begin(&mut bench, file, &[3]);
-        let unlink = UnlinkFile {
-            dir: ROOT,
-            name: name("a"),
-            expected: None,
-        };
+        let unlink = UnlinkFile::new(ROOT, name("a"));
         bench.change(unlink).unwrap();
         let version = bench.versions(ROOT).remove(0);
         let collect = CollectVersion {

@@ -26,12 +26,7 @@ use crate::{CaptureStates, answer_capture, has_expired_since};
 impl Bench {
     fn begin_in(&mut self, tree: InodeId, text: &str) -> Result<SnapshotId, Refusal> {
         let (name, origin) = (name(text), SnapshotOrigin::Request);
-        let begun = self.change(BeginSnapshot {
-            tree,
-            name,
-            origin,
-            copy_of: None,
-        })?;
+        let begun = self.change(BeginSnapshot::new(tree, name, origin))?;
         Ok(Box::<SnapshotInfo>::try_from(begun).unwrap().id)
     }
 
@@ -407,12 +402,7 @@ fn snapshots_of_clients_leave_room_for_those_of_operators() {
     bench
         .store
         .put(SNAPSHOTS, &SnapshotSection::Catalogs.key(&[ROOT]), &full);
-    let begin = BeginSnapshot {
-        tree: ROOT,
-        name: name("good"),
-        origin: SnapshotOrigin::Request,
-        copy_of: None,
-    };
+    let begin = BeginSnapshot::new(ROOT, name("good"), SnapshotOrigin::Request);
     assert_eq!(bench.change(begin.clone()), Err(Refusal::TooManySnapshots));
     bench.serve(begin).unwrap();
 }

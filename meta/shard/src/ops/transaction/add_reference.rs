@@ -102,10 +102,7 @@ mod tests {
     fn add(bench: &mut Bench, file: InodeId, dir: InodeId, text: &str, by: u64) -> Answer {
         bench.serve(AddReference {
             file,
-            source: EntryName {
-                dir,
-                name: name(text),
-            },
+            source: EntryName::new(dir, name(text)),
             transaction: TransactionId(by),
         })
     }
@@ -149,11 +146,7 @@ mod tests {
             reference: ReferenceId::of_target(T1),
         };
         assert_eq!(bench.serve(drop), DONE); // it has ended
-        let unlink = UnlinkFile {
-            dir: ROOT,
-            name: name("a"),
-            expected: None,
-        };
+        let unlink = UnlinkFile::new(ROOT, name("a"));
         bench.change(unlink).unwrap();
         assert!(bench.versions(ROOT)[0].owned);
         assert_eq!(links(&bench, file), 1);

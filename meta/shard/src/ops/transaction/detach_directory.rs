@@ -93,11 +93,7 @@ mod tests {
         let dir = bench.create_directory("d", 1);
         bench.create_file_as(dir, "f", Replace::Never).unwrap();
         assert_eq!(detach(&mut bench, dir, T1), Err(Refusal::NotEmpty));
-        let unlink = UnlinkFile {
-            dir,
-            name: name("f"),
-            expected: None,
-        };
+        let unlink = UnlinkFile::new(dir, name("f"));
         bench.change(unlink).unwrap();
         assert_eq!(detach(&mut bench, dir, T1), Ok(ShardReply::Done));
         assert_eq!(detach(&mut bench, dir, T1), Ok(ShardReply::Done));
@@ -171,11 +167,7 @@ mod tests {
         let early = settle(&mut bench, dir, DirectoryOutcome::Removed, T1);
         assert_eq!(early, Err(Refusal::Changed));
         bench.create_file_as(dir, "f", Replace::Never).unwrap();
-        let unlink = UnlinkFile {
-            dir,
-            name: name("f"),
-            expected: None,
-        };
+        let unlink = UnlinkFile::new(dir, name("f"));
         bench.change(unlink).unwrap();
         detach(&mut bench, dir, T1).unwrap();
         assert_eq!(bench.serve(remove.clone()), Err(Refusal::Locked));

@@ -170,11 +170,7 @@ mod tests {
         assert_eq!(lock(&mut bench, "a", SOURCE, T2), Err(Refusal::Locked));
         assert_eq!(bench.lookup(ROOT, "a"), Err(Refusal::Locked));
         assert_eq!(bench.names(ROOT), Err(Refusal::Locked));
-        let unlink = UnlinkFile {
-            dir: ROOT,
-            name: name("a"),
-            expected: None,
-        };
+        let unlink = UnlinkFile::new(ROOT, name("a"));
         assert_eq!(bench.change(unlink), Err(Refusal::Locked));
         let over = bench.create_file_as(ROOT, "a", Replace::Files);
         assert_eq!(over, Err(Refusal::Locked));

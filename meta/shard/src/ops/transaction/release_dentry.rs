@@ -88,10 +88,7 @@ impl Operation for ReleaseDentry {
                 };
                 let stays = dentry.target != DentryTarget::Placeholder;
                 dir.set_dentry(state, &self.name, stays.then_some(unlocked))?;
-                let place = EntryName {
-                    dir: self.dir,
-                    name: self.name,
-                };
+                let place = EntryName::new(self.dir, self.name);
                 state.enter_version(&mut dir, file, &place, successor)?;
                 dir.close_untouched(state)?;
             }

@@ -86,12 +86,7 @@ pub(crate) fn append_extent(
         layout: new.layout,
         blocks,
     };
-    let extent = Extent {
-        offset: file.size,
-        size: new.size,
-        body,
-        slice: None,
-    };
+    let extent = Extent::whole(file.size, new.size, body);
     file.append_extent(state, extent, expiry)?;
     Ok(placed)
 }

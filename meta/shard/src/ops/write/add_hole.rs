@@ -18,12 +18,7 @@ impl Operation for AddHole {
             return Err(ExtentProblem::Sizes.into());
         }
         file.check_end(self.offset, self.size)?;
-        let extent = Extent {
-            offset: self.offset,
-            size: self.size,
-            body: ExtentBody::Hole,
-            slice: None,
-        };
+        let extent = Extent::whole(self.offset, self.size, ExtentBody::Hole);
         file.append_extent(state, extent, Time(0))?;
         file.close(state)?;
         Ok(())

@@ -17,12 +17,7 @@ impl Operation for AddInline {
         check_size(self.content.len())?;
         let size = self.content.len() as u64;
         file.check_end(self.offset, size)?;
-        let extent = Extent {
-            offset: self.offset,
-            size,
-            body: ExtentBody::Inline(self.content),
-            slice: None,
-        };
+        let extent = Extent::whole(self.offset, size, ExtentBody::Inline(self.content));
         file.append_extent(state, extent, Time(0))?;
         file.close(state)?;
         Ok(())

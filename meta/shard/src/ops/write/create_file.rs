@@ -22,12 +22,12 @@ impl Operation for CreateFile {
         let inode = state.fresh_inode(InodeKind::File);
         let attributes = state.inherit_attributes(inode, self.attributes, &dir)?;
         let record = FileRecord {
-            attributes,
-            content: store_content(state, inode, self.content)?,
-            lifecycle: FileLifecycle::NAMED,
             cache_owner: Some(dir.cache_owner(&self.name)),
-            lineage: None,
-            parents: crate::records::CountingParents::default(),
+            ..FileRecord::new(
+                attributes,
+                store_content(state, inode, self.content)?,
+                FileLifecycle::NAMED,
+            )
         };
         let cached = CachedAttributes::from_file(&record);
         state.put_fresh_inode(inode, &InodeRecord::File(record));
@@ -52,12 +52,7 @@ fn store_content(
     }
     check_size(content.len())?;
     let size = content.len() as u64;
-    let extent = Extent {
-        offset: 0,
-        size,
-        body: ExtentBody::Inline(content),
-        slice: None,
-    };
+    let extent = Extent::whole(0, size, ExtentBody::Inline(content));
     let record = ExtentRecord {
         extent,
         write_expiry: Time(0),

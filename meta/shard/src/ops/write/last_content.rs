@@ -118,12 +118,7 @@ fn add_last(
         }
         LastContent::Inline(bytes) => {
             check_size(bytes.len())?;
-            let extent = Extent {
-                offset: 0,
-                size: bytes.len() as u64,
-                body: ExtentBody::Inline(bytes),
-                slice: None,
-            };
+            let extent = Extent::whole(0, bytes.len() as u64, ExtentBody::Inline(bytes));
             let mtime = file.attributes.mtime;
             file.append_extent(state, extent, Time(0))?;
             file.attributes.mtime = mtime;

@@ -13,14 +13,7 @@ use crate::result::OpResult;
 use crate::state::{ShardState, StateReader};
 
 /// Attributes until the file is published.
-pub(super) const ATTRIBUTES: NewAttributes = NewAttributes {
-    mode: 0o600,
-    uid: 0,
-    gid: 0,
-    mtime: None,
-    atime: None,
-    umask: None,
-};
+pub(super) const ATTRIBUTES: NewAttributes = NewAttributes::new(0o600, 0, 0);
 /// A description for people.
 const NOTE: &str = "(reserved)";
 

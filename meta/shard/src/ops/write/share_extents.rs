@@ -165,11 +165,7 @@ mod tests {
 
     /// Unlinks a file and collects the old version.
     fn delete(bench: &mut Bench, text: &str) {
-        let unlink = UnlinkFile {
-            dir: ROOT,
-            name: name(text),
-            expected: None,
-        };
+        let unlink = UnlinkFile::new(ROOT, name(text));
         bench.change(unlink).unwrap();
         let version = bench.versions(ROOT).remove(0);
         let collect = CollectVersion {

@@ -45,11 +45,7 @@ fn show(bench: &Bench, listing: SortedListing) -> String {
 }
 
 fn unlink(bench: &mut Bench, text: &str) {
-    let unlink = UnlinkFile {
-        dir: ROOT,
-        name: name(text),
-        expected: None,
-    };
+    let unlink = UnlinkFile::new(ROOT, name(text));
     bench.change(unlink).unwrap();
 }
 

@@ -143,11 +143,7 @@ fn file_changes_update_the_cached_attributes() {
     set_attributes(&mut bench, small);
     compare(&bench, ROOT, &["moved", "big"]);
     // A file without a name can still be changed.
-    let unlink = UnlinkFile {
-        dir: ROOT,
-        name: name("moved"),
-        expected: None,
-    };
+    let unlink = UnlinkFile::new(ROOT, name("moved"));
     bench.change(unlink).unwrap();
     set_attributes(&mut bench, small);
     compare(&bench, ROOT, &["big"]);

@@ -61,11 +61,7 @@ fn growth_counts_as_current_or_as_old() {
     grow(&mut bench, file, 10);
     assert_eq!(totals(&bench).current.bytes, size + 10);
     assert_eq!(charged(&bench, file), Some(ROOT));
-    let unlink = UnlinkFile {
-        dir: ROOT,
-        name: name("f"),
-        expected: None,
-    };
+    let unlink = UnlinkFile::new(ROOT, name("f"));
     bench.change(unlink).unwrap();
     grow(&mut bench, file, 5);
     let TreeTotals { current, old } = totals(&bench);

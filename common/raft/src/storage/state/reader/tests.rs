@@ -1,7 +1,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use eggs_machine::{Changes, MemoryStore, ScanDirection};
+use eggs_machine::{Changes, MemoryStore};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -123,12 +123,7 @@ fn readers_never_see_a_partial_entry() {
         for (table, key) in places(dice) {
             match dice.random_range(0..20) {
                 0 => {
-                    let scan = Scan {
-                        table,
-                        from: &[],
-                        until: None,
-                        direction: ScanDirection::Forward,
-                    };
+                    let scan = Scan::forward(table, &[], None);
                     let each = &mut |_: &[u8], value: &[u8]| {
                         seen.push(value.to_vec());
                         std::ops::ControlFlow::Continue(())

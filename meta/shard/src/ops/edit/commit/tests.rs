@@ -335,13 +335,7 @@ fn version_is_found_after_restore_and_second_replace() {
 fn a_removed_file_can_be_changed() {
     let mut bench = Bench::new();
     let file = bench.create_file("a");
-    bench
-        .change(UnlinkFile {
-            dir: ROOT,
-            name: name("a"),
-            expected: None,
-        })
-        .unwrap();
+    bench.change(UnlinkFile::new(ROOT, name("a"))).unwrap();
     bench.append(file, b"!").unwrap();
     rewrite(&mut bench, file, b"new", KeepOld::Always);
     let old = bench.versions(ROOT).pop().unwrap();

@@ -127,13 +127,7 @@ fn draft_of_a_removed_file_is_set_aside_or_dropped_if_empty() {
     let mut bench = Bench::new();
     let inode = bench.create_file("a");
     let new = draft(&mut bench, terms(place("a"), Some(inode)));
-    bench
-        .change(UnlinkFile {
-            dir: ROOT,
-            name: name("a"),
-            expected: None,
-        })
-        .unwrap();
+    bench.change(UnlinkFile::new(ROOT, name("a"))).unwrap();
     let key = bench.versions(ROOT).remove(0).key;
     bench
         .serve(CollectVersion {
@@ -189,10 +183,7 @@ fn the_collector_ends_a_draft_as_its_terms_say() {
 fn a_draft_for_another_shard_is_abandoned() {
     let mut bench = Bench::new();
     let file = bench.create_file("a");
-    let away = EntryName {
-        dir: directory_id(ShardId(9), 1),
-        name: name("a"),
-    };
+    let away = EntryName::new(directory_id(ShardId(9), 1), name("a"));
     let as_new = bench.inline_content(b"x");
     assert_eq!(
         bench.save(&as_new, terms(away.clone(), None)),
@@ -247,10 +238,7 @@ fn a_draft_keeps_its_reserved_name_and_its_directory() {
         bench.create_file_as(ROOT, "a", Replace::Never),
         Err(Refusal::Exists)
     );
-    let moved = EntryName {
-        dir,
-        name: name("a"),
-    };
+    let moved = EntryName::new(dir, name("a"));
     renew(&mut bench, &new, terms(moved.clone(), None)).unwrap();
     bench.create_file("a");
     let detach = DetachDirectory {

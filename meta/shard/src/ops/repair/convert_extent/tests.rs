@@ -147,11 +147,7 @@ fn a_file_that_is_deleted_meanwhile_returns_converted() {
     let mut bench = Bench::new();
     let file = bench.create_big_file("a");
     let request = prepared(&mut bench, file);
-    let unlink = UnlinkFile {
-        dir: ROOT,
-        name: name("a"),
-        expected: None,
-    };
+    let unlink = UnlinkFile::new(ROOT, name("a"));
     bench.change(unlink).unwrap();
     bench.serve(request).unwrap();
     assert_eq!(totals(&bench), (0, AFTER));
