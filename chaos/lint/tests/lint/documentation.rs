@@ -174,3 +174,19 @@ fn pages_stay_short_and_name_the_actor() -> Result<()> {
     assert!(problems.is_empty(), "{problems:#?}");
     Ok(())
 }
+
+#[test]
+fn known_limits_are_few_and_say_why() -> Result<()> {
+    const LIMITS_MAX: usize = 80;
+    let mut count = 0;
+    for Page { path, text } in all_pages()? {
+        for table in text.split("\n| if you |").skip(1) {
+            for row in table.lines().skip(2).take_while(|it| it.starts_with('|')) {
+                assert_eq!(row.split(" | ").count(), 4, "{}: {row}", path.display());
+                count += 1;
+            }
+        }
+    }
+    assert!((1..=LIMITS_MAX).contains(&count), "{count} known limits");
+    Ok(())
+}
