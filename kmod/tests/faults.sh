@@ -70,14 +70,14 @@ check "a writer waits for block servers that it needs" eval 'write_while_cut_off
 check "if they stay away, that is an I/O error" eval 'write_while_cut_off failed false && grep "Input/output error" "$WORK/said.failed"'
 
 expired_lock_stops_its_writer() {
-	guest "(exec 3>>expires; flock 3; : >/mnt/work/locked
+	guest "echo good >expires; (exec 3>expires; flock 3; echo half >&3; : >/mnt/work/locked
 until dmesg | grep -q 'locks of inode'; do sleep 1; done
-! echo unguarded >&3 && ! flock -u 3 && echo free >&3; : >/mnt/work/unlocked) 2>/dev/null &" || return
+! echo unguarded >&3 && ! flock -u 3 && exec 3>&- && echo free >>expires; : >/mnt/work/unlocked) 2>/dev/null &" || return
 	timeout 60 sh -c "until [ -e '$WORK/locked' ]; do sleep 0.1; done" || return
 	nft "table ip cut { chain input { type filter hook input priority 0; iifname tap0 meta l4proto tcp reject with tcp reset; }; }" || return
 	flock -w 200 "$mount/expires" true
 	nft delete table ip cut
-	timeout 200 sh -c "until [ -e '$WORK/unlocked' ]; do sleep 0.1; done" && [ "$(cli cat /expires)" = free ]
+	timeout 200 sh -c "until [ -e '$WORK/unlocked' ]; do sleep 0.1; done" && [ "$(cli cat /expires | xargs)" = 'good free' ]
 }
 check "an expired lock stops its writer" expired_lock_stops_its_writer
 

@@ -95,6 +95,7 @@ static int send(struct eggsfs_locks *locks, const struct wire_lock_range *ranges
 {
 	struct eggsfs *fs = eggsfs_of(locks->inode->i_sb);
 	bool continues = locks->count && (count || is_overdue(locks));
+	struct eggsfs_draft *draft;
 	int err;
 
 	if (locks->is_lost)
@@ -107,6 +108,12 @@ static int send(struct eggsfs_locks *locks, const struct wire_lock_range *ranges
 	pr_warn_ratelimited("eggsfs: locks of inode %llu expired: other hosts may have had them\n",
 			    locks->file);
 	WRITE_ONCE(locks->is_lost, true);
+	/* Unsaved content must not replace that of the next holder. */
+	draft = eggsfs_lock_draft(locks->inode);
+	if (!IS_ERR_OR_NULL(draft)) {
+		draft->error = -EIO;
+		eggsfs_unlock_draft(draft);
+	}
 	return -ENOLCK;
 }
 

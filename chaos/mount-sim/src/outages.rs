@@ -1,9 +1,9 @@
 //! A host is cut off for longer than a shard remembers replies and locks.
 
 use eggs_open_file::{HeldLock, LockRequest, ProcessFacts};
-use eggs_proto::REPLY_MS;
 use eggs_proto::shard::{LockKind, LockRange, LockSpace};
-use libc::{O_APPEND, O_CREAT, O_WRONLY};
+use eggs_proto::{EditPolicy, Policy, REPLY_MS};
+use libc::{O_APPEND, O_CREAT, O_RDONLY, O_TRUNC, O_WRONLY};
 
 use crate::cluster::SimCluster;
 use crate::dice::sleep_ms;
@@ -28,18 +28,43 @@ pub async fn run_programs() {
         sleep_ms(2 * OUTAGE_MS).await;
         assert_eq!(cut.sync().await.is_ok(), is_acknowledged);
         assert_eq!(near.read_file(place(other)).await, Ok(Some(content.into())));
+        cut.release();
+        connected.release();
     }
 
-    let holder = demand("open", far.open(1, place("locked"), flags).await);
-    let lock = HeldLock {
-        owner: 7,
-        handle: holder.opened.handle,
-        process: 0,
-        range: LockRange::whole(LockSpace::Flock, LockKind::Exclusive),
-    };
-    demand("lock", holder.set_lock(LockRequest::Take(lock)).await);
-    far.link.cut_off(OUTAGE_MS);
-    sleep_ms(2 * OUTAGE_MS).await;
-    assert!(holder.write(1, 0, b"unguarded".into()).await.is_err());
-    assert!(holder.flush(1, ProcessFacts::default()).await.is_err());
+    // A hidden replacement and an edit are both unsaved when their lock expires.
+    for (policy, flags) in [(EditPolicy::Append, O_TRUNC), (EditPolicy::On, 0)] {
+        cluster.set_policy(Policy::Edit(policy));
+        sleep_ms(OUTAGE_MS).await;
+        let holder = demand("open", far.open(1, place("y"), O_WRONLY | flags).await);
+        let (handle, range) = (
+            holder.opened.handle,
+            LockRange::whole(LockSpace::Flock, LockKind::Exclusive),
+        );
+        let lock = HeldLock {
+            owner: 7,
+            handle,
+            process: 0,
+            range,
+        };
+        demand("lock", holder.set_lock(LockRequest::Take(lock)).await);
+        demand("write", holder.write(1, 0, b"half".into()).await);
+        far.link.cut_off(OUTAGE_MS);
+        sleep_ms(OUTAGE_MS / 2).await;
+        let next = demand("open", near.open(2, place("y"), O_RDONLY).await);
+        let handle = next.opened.handle;
+        demand(
+            "lock",
+            next.set_lock(LockRequest::Take(HeldLock { handle, ..lock }))
+                .await,
+        );
+        next.release();
+        sleep_ms(OUTAGE_MS).await;
+        assert!(holder.write(1, 4, b"rest".into()).await.is_err());
+        assert!(holder.set_lock(LockRequest::End(7, range)).await.is_err());
+        assert!(holder.flush(1, ProcessFacts::default()).await.is_err());
+        holder.release();
+        sleep_ms(OUTAGE_MS).await;
+        assert_eq!(near.read_file(place("y")).await, Ok(Some(b"yx".into())));
+    }
 }

@@ -102,7 +102,7 @@ impl ObjectTree {
     /// keeps.
     ///
     /// # Errors
-    /// Only the [common errors](crate#errors). A retry is safe.
+    /// `Failed` beyond 65,536 versions. Also the [common errors](crate#errors). A retry is safe.
     pub async fn history(&self, key: &ObjectKey) -> Result<KeyHistory, ObjectError> {
         let before = self.current_object(key).await?;
         let dir = self.find_directory(key.directories()).await;

@@ -275,10 +275,22 @@ impl OpenFile {
     }
 
     /// A process closes another file that it has locked. What it wrote here is shown first, unless
-    /// this file is hidden.
-    pub fn store_writes_of(&mut self, owner: TableOwner) {
-        if self.replacement.is_none() && self.writers.contains(&owner) {
+    /// this file is hidden. Returns true if steps follow.
+    pub fn store_writes_of(&mut self, owner: TableOwner) -> bool {
+        let stores = self.replacement.is_none() && self.writers.contains(&owner);
+        if stores {
             self.make_durable();
+        }
+        stores
+    }
+
+    /// The locks of the file have expired, and its writers fail from now on. Their changes must not
+    /// overwrite those of the next holder. Appends cannot.
+    pub fn on_lost_lock(&mut self) {
+        match &mut self.replacement {
+            Some(new) => (new.closed, new.redirected) = (Some(CloseKind::Killed), false),
+            None if self.appended => {}
+            None => self.drop_changes(),
         }
     }
 

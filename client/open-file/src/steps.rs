@@ -306,7 +306,7 @@ impl OpenFile {
         }
     }
 
-    fn drop_changes(&mut self) {
+    pub(crate) fn drop_changes(&mut self) {
         (self.unsaved, self.replacement) = (None, None);
         self.unshown = ChangedBytes::default();
         self.lose_name();

@@ -7,15 +7,15 @@ use super::versions::VersionPage;
 use crate::client::Client;
 use crate::error::ClientError;
 
-/// Most old versions that [`Client::history`] reads. They take about 100 MB.
-const VERSIONS_MAX: usize = 1 << 20;
+/// Most old versions that [`Client::history`] reads.
+const VERSIONS_MAX: usize = 1 << 16;
 
 impl Client {
     /// Returns the old versions of a name, in the order of their removal. A delete marker follows
     /// the file that it has deleted. The directory itself may be removed.
     ///
     /// # Errors
-    /// `NotFound` or `NotDirectory` for `dir`, and `Invalid` beyond 1,048,576 versions. Also the
+    /// `NotFound` or `NotDirectory` for `dir`, and `Invalid` beyond 65,536 versions. Also the
     /// [common errors](crate#errors). A retry is safe.
     pub async fn history(&self, dir: InodeId, name: &Name) -> Result<Vec<OldVersion>, ClientError> {
         let mut history = Vec::new();

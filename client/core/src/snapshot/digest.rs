@@ -10,7 +10,6 @@ use std::time::Duration;
 use eggs_proto::shard::{EntryDetails, FrozenEntry, FrozenInode, FrozenSelection, StoreDigests};
 use eggs_proto::snapshot::{FROZEN_BATCH_MAX, MerkleDigest};
 use eggs_proto::{InodeId, InodeKind, ShardId};
-use futures::TryStreamExt as _;
 use parking_lot::Mutex;
 
 use super::listing::check_complete;

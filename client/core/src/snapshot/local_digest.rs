@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use eggs_proto::snapshot::MerkleDigest;
-use futures::stream::StreamExt as _;
 use rustix::fs::{Mode, OFlags};
 use tokio::task::spawn_blocking;
 

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use eggs_proto::shard::{OldVersion, Replace};
 use eggs_proto::{InodeId, Name, Time};
-use futures::stream::{StreamExt as _, TryStreamExt as _};
+use futures::TryStreamExt as _;
 use parking_lot::Mutex;
 
 use crate::client::Client;

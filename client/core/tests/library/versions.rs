@@ -1,11 +1,13 @@
 //! A file keeps its inode while its content is replaced. Drafts are shown or set aside.
 
 use eggs_client::{
-    Client, ClientError, CommitTarget, ReplacedContent, RunMode, TreeOptions, was_shown,
+    Client, ClientError, CommitTarget, MarkDeleted, MarkerKind, ReplacedContent, RunMode,
+    TreeOptions, was_shown,
 };
 use eggs_proto::cdc::EntryName;
+use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{DraftEnding, DraftTerms, KeepOld, Replace};
-use eggs_proto::{Attributes, ContentStamp, InodeId, Refusal};
+use eggs_proto::{Attributes, ContentStamp, InodeId, InvalidArgument, Refusal};
 
 use crate::cluster::{Cluster, NEW, get, name, noise, put};
 
@@ -143,4 +145,24 @@ async fn a_restored_tree_has_the_last_content_and_no_drafts() {
     client.undelete_tree(ROOT, options, tell).await.unwrap();
     assert_eq!(restored, [(b"f".to_vec(), file)]);
     assert_eq!(get(&client, file).await, b"three");
+}
+
+#[tokio::test]
+async fn history_refuses_instead_of_hiding_the_newest_versions() {
+    let cluster = Cluster::start();
+    let client = cluster.client().await;
+    let mark = MarkDeleted {
+        dir: ROOT,
+        name: name("f"),
+        expected: None,
+        kind: MarkerKind::Numbered,
+    };
+    for _ in 0..=1 << 16 {
+        cluster
+            .world
+            .change(ROOT.shard(), PeerRole::Server, None, mark.clone().into())
+            .unwrap();
+    }
+    let listed = client.history(ROOT, &mark.name).await.map(|all| all.len());
+    assert_eq!(listed, Err(Refusal::Invalid(InvalidArgument::List).into()));
 }

@@ -152,14 +152,21 @@ impl FileSystem {
         let mut others = self.files.all_nodes();
         others.retain(|other| {
             let view = other.view.lock();
-            other.id != node.id && view.dir == dir && view.writers > 0
+            other.id != node.id
+                && view.dir == dir
+                && view.last_change.is_some()
+                && view.following.or(view.appended_to).is_some()
         });
+        let mut result = Ok(());
         for other in others {
-            let mut open = other.lock().await?;
-            open.core.store_writes_of(owner);
-            drop(Box::pin(self.settle_file(&other, open)).await?);
+            // A file that cannot be locked fails its own `close`.
+            if let Ok(mut open) = other.lock().await
+                && open.core.store_writes_of(owner)
+            {
+                result = result.and(Box::pin(self.settle_file(&other, open)).await.map(drop));
+            }
         }
-        Ok(())
+        result
     }
 
     /// Ends locks, if there are any. Fails with `ENOLCK` if another host may have had them.
@@ -264,19 +271,27 @@ impl FileSystem {
             Ok(Some(_)) => Ok(false),
             Err(error) => {
                 if error == Refusal::Expired.into() {
-                    self.lose_locks(held);
+                    self.lose_locks(file, held).await;
                 }
                 Err(lock_errno(file, &error))
             }
         }
     }
 
-    /// As in NFS version 4, a program cannot go on with a descriptor whose lock has expired.
-    fn lose_locks(&self, ranges: &mut LockedRanges) {
+    /// As in NFS version 4, a program cannot go on with a descriptor whose lock has expired. The
+    /// writers of the file share its unsaved changes, so they all fail.
+    async fn lose_locks(self: &Arc<Self>, file: InodeId, ranges: &mut LockedRanges) {
         ranges.is_lost = true;
-        let held = ranges.table.held();
-        self.handles
-            .lose_handles(|number, _| held.iter().any(|lock| lock.handle == number));
+        let holds = |number| ranges.table.held().iter().any(|it| it.handle == number);
+        for node in self.files.nodes_of(file) {
+            self.handles
+                .lose_handles(|it, open| open.node.id == node.id && (open.writes || holds(it)));
+            if let Ok(mut open) = node.lock().await {
+                open.core.on_lost_lock();
+                open.outdates_pages = true;
+                let _is_logged = Box::pin(self.settle_file(&node, open)).await;
+            }
+        }
     }
 
     fn renew_locks(self: Arc<Self>, file: InodeId) -> futures::future::BoxFuture<'static, ()> {
@@ -286,7 +301,7 @@ impl FileSystem {
                 let mut turn = self.locks.lock_file(file).await;
                 let ranges = turn.ranges.table.ranges();
                 if self.send_locks(file, &mut turn.ranges, ranges).await == Ok(false) {
-                    self.lose_locks(&mut turn.ranges);
+                    self.lose_locks(file, &mut turn.ranges).await;
                 }
             }
         })

@@ -23,9 +23,9 @@ impl FileSystem {
         owner: TableOwner,
     ) -> FsResult<()> {
         let open = self.handles.any_file(handle)?;
+        let others = self.store_companions(&open.node, owner).await;
         let stored = if open.writes && !planted(MountBug::FlushDropped) {
-            let others = self.store_companions(&open.node, owner).await;
-            self.store_at_close(who, &open, owner).await.and(others)
+            self.store_at_close(who, &open, owner).await
         } else {
             Ok(())
         };
@@ -34,7 +34,10 @@ impl FileSystem {
             .unlock(&open.node, LockRequest::End(owner.0, all))
             .await;
         // The handle may have been lost while this call waited.
-        stored.and(self.handles.file(handle)).and(unlocked)
+        stored
+            .and(others)
+            .and(self.handles.file(handle))
+            .and(unlocked)
     }
 
     async fn store_at_close(
@@ -51,7 +54,9 @@ impl FileSystem {
         let facts = kernel.map(|it| it.inspect_closer(who.pid, file.began_by, &numbers));
         let mut closer = facts.unwrap_or_default();
         closer.is_killed &= !planted(MountBug::KillOverlooked);
-        closer.is_killed |= open.check_intact().is_err(); // it could not finish either
+        if open.check_intact().is_err() {
+            (closer.is_killed, closer.redirects) = (true, false); // it could not finish either
+        }
 
         file.defer_only_if_small();
         file.core.on_close(owner, closer);
