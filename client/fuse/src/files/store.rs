@@ -310,8 +310,8 @@ impl FileSystem {
     }
 
     /// If the shard may have forgotten its reply, the file's content after `start` tells whether
-    /// the bytes have arrived. Calls on the file fail until the cluster answers that. Bytes that are
-    /// there may be those of another host, so the mount neither repeats nor acknowledges them.
+    /// the bytes have arrived. Calls on the file fail until the cluster answers that. Bytes that
+    /// are there may be those of another host, so the mount neither repeats nor acknowledges them.
     async fn append_once(
         &self,
         target: CommitTarget<'_>,

@@ -132,8 +132,8 @@ impl FileSystem {
         file_of(node).is_ok_and(|file| self.locks.files.lock().contains_key(&file))
     }
 
-    /// Comes before a `close` ends the record locks of a process. A killed process closes its files in
-    /// any order. But the next holder of a database's lock needs the journal, too.
+    /// Comes before a `close` ends the record locks of a process. A killed process closes its files
+    /// in any order. But the next holder of a database's lock needs the journal, too.
     pub(super) async fn store_companions(
         self: &Arc<Self>,
         node: &FileNode,

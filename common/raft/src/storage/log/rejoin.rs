@@ -3,7 +3,7 @@
 //! A forked replica has acknowledged no entry of that history since the fork, so it may start empty
 //! under its old name. The other replicas of the node stay: their groups may need them (ADR 118).
 //!
-//! **Invariant:** the note of the fork goes last, so the next start repeats an interrupted deletion.
+//! **Invariant:** the note of the fork goes last, so the next start finishes the deletion.
 
 use std::collections::BTreeMap;
 
