@@ -12,6 +12,7 @@
 #include <linux/slab.h>
 
 #include "vfs/vfs.h"
+#include "write/draft.h"
 
 /* Times between two attempts to get a lock that another host has. */
 #define POLL_MS_MIN 10
