@@ -3,15 +3,12 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::fsck::{RecountFrom, ShardFix};
 use eggs_proto::shard::{
-    AbandonDirectory, AbortForeign, AbortTransient, AddHole, AddInline, AddReference, AdvanceTime,
-    AssignToHdd, AttachDirectory, BeginCollect, BeginRepair, CertifyExtent, ClearPolicy,
-    CollectVersion, CreateDirectory, CreateFile, CreateSymlink, CreateTransient, CreateWithExtent,
-    DestroyTransient, DetachDirectory, DirectoryOutcome, DropReference, ErasedBlock, ExtentProofs,
-    FinishRepair, GarbageErased, HardLink, KeepAlive, LastContent, LockDentry, LockPurpose,
-    LockVersion, NewTransient, Publish, PublishTarget, ReferenceReport, ReleaseAction,
-    ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, RepairTarget, Replace,
-    ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestoreDentry,
-    ReviveDirectory, SetAttributes, SetPolicy, SetXattr, SettleDirectory, SettleReferences,
+    AbortForeign, AbortTransient, AddHole, AddInline, AddReference, AdvanceTime, AssignToHdd,
+    BeginCollect, BeginRepair, CertifyExtent, ClearPolicy, CollectVersion, CreateFile,
+    CreateSymlink, CreateTransient, CreateWithExtent, DestroyTransient, ErasedBlock, ExtentProofs,
+    FinishRepair, GarbageErased, HardLink, KeepAlive, LastContent, NewTransient, Publish,
+    PublishTarget, RemoveDirectory, RemoveXattr, RenameDentry, RepairTarget, Replace,
+    ReplaceBlocks, ReportTrees, ReserveFiles, ReserveName, SetAttributes, SetPolicy, SetXattr,
     SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents, UndeleteFile, UnlinkFile,
     VersionKey,
 };
@@ -19,8 +16,7 @@ use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
     AttributeChange, BlockFacts, BlockId, Checksum, Cookie, DiskId, ExtentBlock, ExtentBody,
     FileTime, InodeId, InodeKind, MacTag, Name, NameHash, NewAttributes, NewTime, Policy,
-    PolicyKind, ReferenceId, ShardId, StorageClass, StripePolicy, Time, TransactionId, XattrMode,
-    XattrName,
+    PolicyKind, ShardId, StorageClass, StripePolicy, Time, TransactionId, XattrMode, XattrName,
 };
 
 use crate::random::PlacementRandom;
@@ -94,7 +90,7 @@ impl ChangeGenerator {
         }
     }
 
-    fn dir_or_inode(&mut self) -> InodeId {
+    pub(super) fn dir_or_inode(&mut self) -> InodeId {
         match self.below(2) {
             0 => self.dir(),
             _ => self.inode(),
@@ -518,116 +514,6 @@ impl ChangeGenerator {
             ctime: Some(FileTime(3)).filter(|_| self.below(2) == 0),
             quota: eggs_proto::QuotaRule::Strict,
         })
-    }
-
-    pub(super) fn step(&mut self) -> C {
-        let (dir, name, transaction) = (self.dir(), self.name(), self.transaction());
-        let (home, key, inode) = self.version();
-        match self.below(12) {
-            8 => C::ReviveDirectory(ReviveDirectory {
-                dir: [self.dir(), dir_of(2)][self.below(2) as usize],
-                transaction,
-            }),
-            9..=10 => C::LockVersion(LockVersion {
-                dir: home,
-                name,
-                key,
-                inode,
-                transaction,
-            }),
-            11 => C::RestoreDentry(RestoreDentry {
-                dir: home,
-                name,
-                key,
-                inode,
-                transaction,
-            }),
-            0 => C::CreateDirectory(CreateDirectory {
-                dir,
-                parent: self.dir(),
-                attributes: self.attributes(),
-                transaction,
-                default_acl: Default::default(),
-            }),
-            1 => C::AbandonDirectory(AbandonDirectory { dir, transaction }),
-            2 => C::AttachDirectory(AttachDirectory {
-                parent: dir,
-                name,
-                dir: self.dir(),
-                transaction,
-            }),
-            3..=4 => C::LockDentry(LockDentry {
-                dir,
-                name,
-                purpose: self.purpose(),
-                transaction,
-            }),
-            5 => C::ReleaseDentry(ReleaseDentry {
-                dir,
-                name,
-                action: self.action(),
-                transaction,
-            }),
-            6 => C::DetachDirectory(DetachDirectory {
-                dir,
-                transaction,
-                condition: None,
-            }),
-            _ => C::SettleDirectory(SettleDirectory {
-                dir,
-                outcome: match self.below(3) {
-                    0 => DirectoryOutcome::Attached,
-                    1 => DirectoryOutcome::Removed,
-                    _ => DirectoryOutcome::Moved { parent: self.dir() },
-                },
-                transaction,
-            }),
-        }
-    }
-
-    /// A change of a reference to a file with names in several directories.
-    fn reference(&mut self) -> C {
-        let (file, transaction) = (self.inode(), self.transaction());
-        let reference = ReferenceId::of_target(transaction);
-        let report = ReferenceReport {
-            file,
-            reference,
-            named: self.below(2) == 0,
-            version: Time(self.number()),
-        };
-        match self.below(3) {
-            0 => C::DropReference(DropReference { file, reference }),
-            1 => C::ReportReferences(ReportReferences {
-                reports: vec![report, report],
-            }),
-            _ => C::SettleReferences(SettleReferences {
-                reported: vec![report],
-            }),
-        }
-    }
-
-    pub(super) fn purpose(&mut self) -> LockPurpose {
-        match self.below(4) {
-            0 => LockPurpose::Source { expected: None },
-            1 => LockPurpose::Link { expected: None },
-            _ => LockPurpose::Target {
-                replace: self.replace(),
-                kind: self.inode().kind(),
-            },
-        }
-    }
-
-    pub(super) fn action(&mut self) -> ReleaseAction {
-        match self.below(7) {
-            0 => ReleaseAction::Keep,
-            1..=2 => ReleaseAction::Set {
-                inode: self.inode(),
-            },
-            3 => ReleaseAction::RemoveMoved,
-            4 => ReleaseAction::SetLink { file: self.inode() },
-            5 => ReleaseAction::KeepLinked,
-            _ => ReleaseAction::RemoveDeleted,
-        }
     }
 
     pub(super) fn collection(&mut self) -> C {

@@ -3,6 +3,7 @@
 mod generator;
 mod relink;
 mod snapshots;
+mod steps;
 mod versions;
 
 use std::collections::BTreeMap;
