@@ -118,14 +118,6 @@ static int send(struct eggsfs_locks *locks, const struct wire_lock_range *ranges
 	return -ENOLCK;
 }
 
-/* As in NFS version 4, programs cannot go on writing a file whose locks have expired. */
-int eggsfs_check_locks(struct inode *inode)
-{
-	struct eggsfs_locks *locks = READ_ONCE(eggsfs_inode_of(inode)->locks);
-
-	return locks && READ_ONCE(locks->is_lost) ? -EIO : 0;
-}
-
 /* Tells the shard the locks of this host and @wanted, unless it has just these. */
 static int tell_shard(struct eggsfs_locks *locks, const struct file_lock *wanted)
 {
@@ -146,6 +138,27 @@ static int tell_shard(struct eggsfs_locks *locks, const struct file_lock *wanted
 	}
 	kvfree(ranges);
 	return err;
+}
+
+/*
+ * As in NFS version 4, programs cannot go on writing a file whose locks have expired. If a renewal
+ * is missing, only the shard knows that.
+ */
+int eggsfs_check_locks(struct inode *inode)
+{
+	struct eggsfs_locks *locks = READ_ONCE(eggsfs_inode_of(inode)->locks);
+	int err = 0;
+
+	if (!locks)
+		return 0;
+	if (READ_ONCE(locks->count) && is_overdue(locks)) {
+		if (mutex_lock_killable(&locks->lock))
+			return -EINTR;
+		locks->is_unsure |= locks->count && is_overdue(locks);
+		err = tell_shard(locks, NULL);
+		mutex_unlock(&locks->lock);
+	}
+	return err || READ_ONCE(locks->is_lost) ? -EIO : 0;
 }
 
 static bool has_local_locks(struct inode *inode)
@@ -246,7 +259,7 @@ static int unlock(struct file *file, struct file_lock *lock)
 
 	if (!locks || !has_local_locks(inode))
 		return 0;
-	if (!is_dying)
+	if (!is_dying && !eggsfs_check_locks(inode))
 		eggsfs_draft_show_written(inode); /* close tells an error */
 	mutex_lock(&locks->lock);
 	err = lock_locally(file, lock, 0);

@@ -33,7 +33,11 @@ pub async fn run_programs() {
     }
 
     // A hidden replacement and an edit are both unsaved when their lock expires.
-    for (policy, flags) in [(EditPolicy::Append, O_TRUNC), (EditPolicy::On, 0)] {
+    for (policy, flags, is_rewritten) in [
+        (EditPolicy::Append, O_TRUNC, false),
+        (EditPolicy::On, 0, false),
+        (EditPolicy::Append, O_TRUNC, true),
+    ] {
         cluster.set_policy(Policy::Edit(policy));
         sleep_ms(OUTAGE_MS).await;
         let holder = demand("open", far.open(1, place("y"), O_WRONLY | flags).await);
@@ -59,12 +63,26 @@ pub async fn run_programs() {
                 .await,
         );
         next.release();
+        // This call waits for the end of the outage, and so races with the next renewal.
+        sleep_ms(OUTAGE_MS / 2 - 5_000).await;
+        assert!(holder.sync().await.is_err());
         sleep_ms(OUTAGE_MS).await;
         assert!(holder.write(1, 4, b"rest".into()).await.is_err());
         assert!(holder.set_lock(LockRequest::End(7, range)).await.is_err());
+        assert_eq!(near.read_file(place("y")).await, Ok(Some(b"yx".into())));
+
+        // The late close of the holder decides nothing about the content of a later writer.
+        let mut expected = b"yx";
+        if is_rewritten {
+            expected = b"zz";
+            let later = demand("open", far.open(3, place("y"), O_WRONLY | O_TRUNC).await);
+            demand("write", later.write(3, 0, expected.into()).await);
+            demand("close", later.flush(3, ProcessFacts::default()).await);
+            later.release();
+        }
         assert!(holder.flush(1, ProcessFacts::default()).await.is_err());
         holder.release();
         sleep_ms(OUTAGE_MS).await;
-        assert_eq!(near.read_file(place("y")).await, Ok(Some(b"yx".into())));
+        assert_eq!(near.read_file(place("y")).await, Ok(Some(expected.into())));
     }
 }

@@ -156,6 +156,9 @@ impl FileSystem {
         turn: &mut Option<CommitTurn>,
     ) -> StepResult<ContentStamp> {
         let (client, inode) = (&self.client, file.attributes.inode);
+        if !matches!(step, FileStep::Append(_, None) | FileStep::Reload) {
+            self.confirm_locks(inode).await?;
+        }
         let mut target = CommitTarget {
             dir: file.place.dir,
             file: inode,

@@ -2,6 +2,8 @@
 //!
 //! **Invariant:** the shard has granted what the table of a file holds. The mount shows its changes
 //! before it gives up an exclusive lock, and fetches the current content after it has got a lock.
+//!
+//! **Invariant:** while a renewal is overdue, the mount begins no commit that overwrites the file.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,10 +16,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::bugs::{MountBug, planted};
 use crate::file_system::FileSystem;
-use crate::files::node::FileNode;
+use crate::files::node::{FileNode, WAIT_MAX};
 use crate::kernel::errno::{Errno, FsResult};
 use crate::kernel::interrupts::InterruptWatch;
-use crate::tables::locks::LockedRanges;
+use crate::tables::locks::{LockLease, LockedRanges};
 use crate::takeover::{LedgerKey, LedgerRecord};
 
 /// The first pause between two attempts to get a lock that another host has. Pauses double.
@@ -196,6 +198,9 @@ impl FileSystem {
         let (takes, mut result) = (matches!(request, LockRequest::Take(_)), Ok(true));
         let shows = held.table.releases_bytes(&next) && !planted(MountBug::UnlockBeforeShowing);
         if shows && node.view.lock().lost.is_none() {
+            if self.locks.overdue_lease(file).is_some() {
+                self.renew_once(file, held).await; // the task of the renewals waits for this turn
+            }
             let mut open = node.lock().await?;
             open.core.prepare_unlock();
             result = self.settle_file(node, open).await.map(|_| true);
@@ -215,6 +220,7 @@ impl FileSystem {
         held.table = next;
         if held.table.is_empty() {
             (held.renewal, held.is_lost) = (None, false);
+            self.locks.leases.lock().remove(&file);
         }
         self.locks.freed.notify_waiters();
         result
@@ -262,8 +268,10 @@ impl FileSystem {
             continues: held.renewal.is_some(),
             locks,
         };
+        let lease = LockLease::from_now();
         match self.client.set_locks(request).await {
             Ok(None) => {
+                self.locks.leases.lock().insert(file, lease);
                 let renew = || AbortOnDropHandle::new(tokio::spawn(self.clone().renew_locks(file)));
                 held.renewal.get_or_insert_with(renew);
                 Ok(true)
@@ -282,6 +290,7 @@ impl FileSystem {
     /// writers of the file share its unsaved changes, so they all fail.
     async fn lose_locks(self: &Arc<Self>, file: InodeId, ranges: &mut LockedRanges) {
         ranges.is_lost = true;
+        self.locks.leases.lock().insert(file, LockLease::Expired);
         let holds = |number| ranges.table.held().iter().any(|it| it.handle == number);
         for node in self.files.nodes_of(file) {
             self.handles
@@ -289,20 +298,40 @@ impl FileSystem {
             if let Ok(mut open) = node.lock().await {
                 open.core.on_lost_lock();
                 open.outdates_pages = true;
-                let _is_logged = Box::pin(self.settle_file(&node, open)).await;
             }
+        }
+        self.locks.leases.lock().remove(&file);
+        for node in self.files.nodes_of(file) {
+            let _is_logged = Box::pin(self.settle_after(&node, |_| ())).await;
+        }
+    }
+
+    /// Waits for an overdue renewal of the locks of a file. Fails if another host may have them.
+    pub(crate) async fn confirm_locks(&self, file: InodeId) -> FsResult<()> {
+        let began = tokio::time::Instant::now();
+        while let Some(lease) = self.locks.overdue_lease(file) {
+            if matches!(lease, LockLease::Expired) || began.elapsed() > WAIT_MAX {
+                return Err(Errno::IO);
+            }
+            tokio::time::sleep(PAUSE_MAX).await;
+        }
+        Ok(())
+    }
+
+    async fn renew_once(self: &Arc<Self>, file: InodeId, held: &mut LockedRanges) {
+        if self.send_locks(file, held, held.table.ranges()).await == Ok(false) {
+            self.lose_locks(file, held).await;
         }
     }
 
     fn renew_locks(self: Arc<Self>, file: InodeId) -> futures::future::BoxFuture<'static, ()> {
         Box::pin(async move {
             loop {
-                tokio::time::sleep(Duration::from_millis(LOCK_RENEW_MS)).await;
+                let is_overdue = self.locks.overdue_lease(file).is_some();
+                let pause_ms = LOCK_RENEW_MS / if is_overdue { 10 } else { 1 };
+                tokio::time::sleep(Duration::from_millis(pause_ms)).await;
                 let mut turn = self.locks.lock_file(file).await;
-                let ranges = turn.ranges.table.ranges();
-                if self.send_locks(file, &mut turn.ranges, ranges).await == Ok(false) {
-                    self.lose_locks(file, &mut turn.ranges).await;
-                }
+                self.renew_once(file, &mut turn.ranges).await;
             }
         })
     }

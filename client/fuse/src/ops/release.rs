@@ -48,15 +48,13 @@ impl FileSystem {
     ) -> FsResult<()> {
         let node = &open.node;
         let mut file = node.lock().await?;
+        open.check_intact()?; // the changes may be those of a later writer
         let is_seen = who.pid != 0 && file.core.is_replacement() && !file.core.is_nameless();
         let numbers = [node.id.0, self.shown_number(file.attributes.inode).0];
         let kernel = self.kernel.get().filter(|_| is_seen);
         let facts = kernel.map(|it| it.inspect_closer(who.pid, file.began_by, &numbers));
         let mut closer = facts.unwrap_or_default();
         closer.is_killed &= !planted(MountBug::KillOverlooked);
-        if open.check_intact().is_err() {
-            (closer.is_killed, closer.redirects) = (true, false); // it could not finish either
-        }
 
         file.defer_only_if_small();
         file.core.on_close(owner, closer);
