@@ -14,11 +14,11 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::DirectoryCursor;
 use eggs_proto::{InodeId, InodeKind, Name, NameHash};
 use futures::future::OptionFuture;
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use crate::file_system::FileSystem;
 use crate::kernel::attr::{SeenAttributes, to_node};
-use crate::kernel::errno::FsResult;
+use crate::kernel::errno::{Errno, FsResult};
 
 /// Entries fetched at once.
 const FETCH: u32 = 1000;
@@ -136,14 +136,21 @@ impl FileSystem {
             let mode = match it.dentry.attributes {
                 // Only the mode tells a special file from a symlink. The entry may be gone by now.
                 None if it.dentry.inode.kind() == InodeKind::Symlink => {
-                    Box::pin(self.stat_inode(it.dentry.inode)).await.ok()
+                    match Box::pin(self.stat_inode(it.dentry.inode)).await {
+                        Err(Errno::NOENT | Errno::STALE) => return Ok(None),
+                        found => Some(found?),
+                    }
                 }
                 known => known,
             }
             .map_or(0, |known| known.mode);
-            ((it.hash, it.name), (it.dentry.inode, mode))
+            FsResult::Ok(Some(((it.hash, it.name), (it.dentry.inode, mode))))
         });
-        let stored = stored.buffer_unordered(STATS_IN_FLIGHT).collect().await;
+        let stored: Vec<_> = stored
+            .buffer_unordered(STATS_IN_FLIGHT)
+            .try_collect()
+            .await?;
+        let stored = stored.into_iter().flatten().collect();
         (cursor.buffered, cursor.after, cursor.finished) = (stored, after, !page.more);
         for (name, file) in new_files {
             let hash = name.hash_in(dir);
