@@ -248,6 +248,11 @@ impl ObjectWriter {
         if content.map(ObjectVersion::from) != Some(before) {
             return Err(Refusal::Changed.into());
         }
+        let expected = eggs_client::ExpectedFile {
+            inode: found.inode,
+            content,
+        };
+        let _turn = self.tree.guard_content(self.dir, Some(expected)).await?;
         let target = PublishTarget::Version {
             dir: self.dir,
             name: self.key.name().clone(),

@@ -1,8 +1,8 @@
 //! Deleting objects and versions.
 
 use eggs_client::{
-    AttributeChange, ClientError, ContentStamp, DiscardVersion, ExpectedFile, InodeId, MarkDeleted,
-    MarkerKind, NewTime, Refusal, Replace, Time, UnlinkFile,
+    AttributeChange, ClientError, CommitTurn, ContentStamp, DiscardVersion, ExpectedFile, InodeId,
+    MarkDeleted, MarkerKind, NewTime, Refusal, Replace, Time, UnlinkFile,
 };
 
 use crate::directories::{IMPLICIT, RACES_MAX};
@@ -64,6 +64,8 @@ impl ObjectTree {
             expected: expected.map(expect_content),
             kind,
         };
+        let turn = self.guard_content(change.dir, change.expected).await;
+        let _turn = turn.map_err(|error| changed_error(key, error))?;
         let marker = self.client.mark_deleted(change).await;
         let marker = marker.map_err(|error| changed_error(key, error))?.inode;
         self.discard_older_nulls(key).await?;
@@ -142,6 +144,25 @@ impl ObjectTree {
         Ok(())
     }
 
+    /// The shard of a directory cannot see the content of a file that came from another shard. This
+    /// compares it instead. Appends and edits wait until the caller drops the result.
+    pub(crate) async fn guard_content(
+        &self,
+        dir: InodeId,
+        expected: Option<ExpectedFile>,
+    ) -> Result<Option<CommitTurn>, ClientError> {
+        let Some(file) =
+            expected.filter(|it| it.content.is_some() && it.inode.shard() != dir.shard())
+        else {
+            return Ok(None);
+        };
+        let turn = self.client.take_turn(file.inode).await?;
+        if Some(self.client.stat(file.inode).await?.content()) != file.content {
+            return Err(Refusal::Changed.into());
+        }
+        Ok(Some(turn))
+    }
+
     /// Takes the name from the file of an object.
     async fn unlink_object(
         &self,
@@ -160,6 +181,8 @@ impl ObjectTree {
             name: key.name().clone(),
             expected: Some(expected),
         };
+        let turn = self.guard_content(dir, change.expected).await;
+        let _turn = turn.map_err(|error| changed_error(key, error))?;
         match self
             .client
             .shard_change(dir.shard(), change)

@@ -325,3 +325,29 @@ pub async fn tags_are_stored(client: &Client) {
     let properties = tree.describe_object(&mut object).await.unwrap();
     assert_eq!(properties.tags["team a"], "b&c");
 }
+
+pub async fn conditional_delete_sees_an_append_in_another_shard(client: &Client) {
+    let store = store(client, "moved").await;
+    let (tree, key) = (store.tree(), ObjectKey::new("log").unwrap());
+    for number in 0.. {
+        let first = Path::from(format!("{number}/log"));
+        store.put(&first, "one".into()).await.unwrap();
+        store.rename(&first, &Path::from("log")).await.unwrap();
+        if tree.find_object(&key).await.unwrap().inode.shard() != tree.root().shard() {
+            break;
+        }
+        assert!(number < 100, "all directories are in one shard");
+    }
+    let old = tree.find_object(&key).await.unwrap();
+    client
+        .append(tree.root(), old.inode, b" two")
+        .await
+        .unwrap();
+    let refused = tree.delete(&key, Some(&old)).await;
+    assert!(
+        matches!(refused, Err(ObjectError::Changed { .. })),
+        "{refused:?}"
+    );
+    let current = tree.find_object(&key).await.unwrap();
+    tree.delete(&key, Some(&current)).await.unwrap();
+}
