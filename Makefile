@@ -28,11 +28,11 @@ clean: ## removes everything that was compiled
 # scripts/stages.sh runs targets one after the other, and those with a + beside them, with the processor time that is left.
 TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
 # What CI adds: the stages that find most for their time.
-CI_STAGES := test-programs +book +kmod-codec +checked-programs +raft-crash +sim-test +mount-bugs fault-test
+CI_STAGES := test-programs +book +kmod-codec +checked-programs +raft-crash +sim-test +mount-bugs fault-test compatibility-test
 # The cheaper ones come first. None runs in the background, so each has the machine to itself.
 ALL_STAGES := check doc-test book unit raft-crash sim-test sim-bugs mount-bugs promise-test fault-test cluster-test \
 	dist dist-test nfs-test s3-test python-test interfaces-test applications-test databases-test alerts-test otlp-test rocksdb-test \
-	fuzz deb-lint deb-test kubernetes-test kmod-test kmod-smp $(CHAOS_STAGES) chaos-bugs upgrade-test python-large-test tables-test
+	fuzz deb-lint deb-test release-test compatibility-test kubernetes-test kmod-test kmod-smp $(CHAOS_STAGES) chaos-bugs upgrade-test python-large-test tables-test
 
 test: ## checks format, lints, unit tests, and each promise on real processes; STAGES=... runs just those
 	@$(if $(STAGES),$(STAGE) $(STAGES),scripts/stages.sh 'make test' $(TEST_STAGES))
@@ -64,6 +64,7 @@ reference: ## writes the pages that come from the code, and the codec of the ker
 
 ## Packaging
 
+release: ## builds all files of a release, with their checksums; needs root and micromamba
 dist: ## builds the programs for production, with all optimizations
 install: ## puts those programs into /usr/local/bin; PREFIX=... for another place
 deb: ## makes Debian packages of them
@@ -76,11 +77,12 @@ crates: ## packs the client library for a Rust registry
 check: ## checks format, lints, layout, pages and licences
 sim: ## simulates whole clusters; ARGS="--minutes 60" searches longer
 chaos: ## runs real processes under every nemesis; CHAOS_SECONDS=600 runs longer
+soak: ## runs a release for two hours under load and faults, and writes a report; ARGS="--minutes 20" for less
 fuzz: ## looks for messages that do harm; FUZZ_SECONDS=600 searches longer
 upgrade-test: ## upgrades and downgrades a loaded cluster; OLD=REVISION names the other version
 applications: ## runs the tools of the field on the mount, and writes their page
 
-build tools deps kmod book reference dist install deb image python-wheel crates check sim chaos fuzz upgrade-test applications:
+build tools deps kmod book reference release dist install deb image python-wheel crates check sim chaos soak fuzz upgrade-test applications:
 	@$(STAGE) $@
 
 # No target is a file.

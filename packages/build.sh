@@ -37,6 +37,7 @@ for page in $SERVER; do cp "$programs/${page%.*}" "$tree/programs/server"; done
 for page in $CLIENT; do cp "$programs/${page%.*}" "$tree/programs/client"; done
 for package in server client; do
     python3 "$root/packages/sbom.py" "eggsfs-$package" "$VERSION" "$tree/programs/$package"/* >"$tree/eggsfs-$package.cdx.json"
+    python3 "$root/packages/sbom.py" --notices "eggsfs-$package" "$VERSION" "$tree/programs/$package"/* >"$tree/$package/NOTICE"
 done
 
 for page in $SERVER $CLIENT; do "$programs/${page%.*}" --generate "$tree/manual" --section "${page#*.}"; done

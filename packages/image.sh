@@ -38,6 +38,7 @@ for library in $(ldd "$@" | awk '$3 ~ "^/" && $3 !~ "^(/usr)?/lib" { print $3 }'
     install -m 755 "$library" "$work/programs/usr/local/lib"
 done
 python3 "$(dirname "$0")/sbom.py" --image-root "$base/root" eggsfs "$version" "$@" >"$work/programs/usr/share/eggsfs/sbom/eggsfs.cdx.json"
+python3 "$(dirname "$0")/sbom.py" --notices eggsfs "$version" "$@" >"$work/programs/usr/share/eggsfs/NOTICE"
 
 cp -R "$base/image" "$work/image"
 image=$work/image:$version

@@ -37,7 +37,7 @@ def describe_crate(crate, checksums):
 
 
 def find_crates(product, programs):
-    """Returns the crates of the programs and their graph, without the dependencies of tests and build scripts."""
+    """Returns the crates of the programs and their graph, without the dependencies of tests and build scripts, and their folders."""
     host = run("rustc", "--print", "host-tuple").strip()
     metadata = json.loads(run("cargo", "metadata", "--locked", "--format-version=1", "--filter-platform", host, "--features", FEATURES))
     locked = tomllib.loads((ROOT / "Cargo.lock").read_text())["package"]
@@ -58,7 +58,23 @@ def find_crates(product, programs):
             components.append(crates[key])
             graph[crates[key]["purl"]] = {crates[needed]["purl"] for needed in needs[key]}
             waiting += needs[key]
-    return components, graph
+    folders = {crates[crate["id"]]["purl"]: Path(crate["manifest_path"]).parent for crate in metadata["packages"] if crate["source"]}
+    return components, graph, folders
+
+
+def print_notices(components, folders):
+    """Prints each licence text once, with the crates that have it. Those of C libraries are deeper in their crates."""
+    users = {}
+    for crate in components:
+        if folder := folders.get(crate["purl"]):
+            files = [path for path in folder.rglob("*") if path.name.upper().startswith(("LICENSE", "LICENCE", "NOTICE", "COPYING"))]
+            texts = [path.read_text(errors="replace").strip() for path in files if path.is_file()]
+            for text in texts or [licence["expression"] for licence in crate["licenses"]]:
+                users.setdefault(text, set()).add(f"{crate['name']} {crate['version']}")
+    print("The programs contain these libraries. Where one offers a choice of licences, EggsFS uses the permissive one.")
+    print("They also contain the standard library of Rust (MIT), and libstdc++ and libgcc (GCC Runtime Library Exception).")
+    for text, names in sorted(users.items()):
+        print("", "=" * 80, *sorted(names), "", text, sep="\n")
 
 
 def find_debian_packages(root):
@@ -76,8 +92,12 @@ def main():
     parser.add_argument("version")
     parser.add_argument("programs", nargs="+", type=Path, help="only their file names count")
     parser.add_argument("--image-root", type=Path, help="the Debian system of an image")
+    parser.add_argument("--notices", action="store_true", help="print the licence texts of the crates instead")
     given = parser.parse_args()
-    components, graph = find_crates(given.name, [program.name for program in given.programs])
+    components, graph, folders = find_crates(given.name, [program.name for program in given.programs])
+    if given.notices:
+        print_notices(components, folders)
+        return
     if given.image_root:
         system = find_debian_packages(given.image_root)
         components += system

@@ -34,6 +34,18 @@ need_tool() {
         env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --debug --locked --force --root "$prefix" "$1@$2"
 }
 
+# need_conda COMMAND PACKAGE=VERSION: installs a program that only conda-forge has into the cache.
+need_conda() {
+    prefix=${EGGSFS_CACHE:-$HOME/.cache/eggsfs}/$1
+    [ ! -x "$prefix/bin/$1" ] || return 0
+    if ! command -v micromamba >/dev/null; then
+        echo "micromamba is missing: install it, because only conda-forge has $1" >&2
+        exit 1
+    fi
+    echo "installing $2 into $prefix"
+    micromamba create -q -y -p "$prefix" --override-channels -c conda-forge "$2" >/dev/null
+}
+
 # need_kubernetes: installs the programs of a node into the cache. Debian's are only unpacked, because installing them starts services.
 need_kubernetes() {
     prefix=${EGGSFS_CACHE:-$HOME/.cache/eggsfs}/kubernetes
@@ -205,6 +217,27 @@ for part in "$@"; do
         need openssl openssl
         need /usr/share/doc/busybox-static busybox-static
         need_kubernetes
+        ;;
+    release)
+        need rpmbuild rpm
+        need_conda helm kubernetes-helm=4.2.0
+        ;;
+    release-test)
+        need qemu-x86_64 qemu-user
+        need ip iproute2
+        need_conda actionlint actionlint=1.7.12
+        ;;
+    compatibility-test)
+        need jq jq
+        need ip iproute2
+        need xz xz-utils
+        ;;
+    soak)
+        need mkfs.xfs xfsprogs
+        need mkfs.ext4 e2fsprogs
+        need nft nftables
+        need ip iproute2
+        need /usr/lib/python3/dist-packages/matplotlib python3-matplotlib
         ;;
     # Debian packages and their tests.
     deb)

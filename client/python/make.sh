@@ -7,6 +7,7 @@ cd "$(dirname "$0")"
 
 tools=$CARGO_TARGET_DIR/python-tools
 wheels=$CARGO_TARGET_DIR/wheels
+wrapper=
 
 # A virtual environment that is kept until the list of its packages changes.
 environment() { # FOLDER PIP-ARGUMENTS...
@@ -24,7 +25,7 @@ wheel() {
     environment "$tools" maturin==1.16.0
     rm -rf "$wheels"
     # One wheel for all versions of Python from 3.11 on.
-    "$tools/bin/maturin" build --quiet --locked --out "$wheels" "$@"
+    $wrapper "$tools/bin/maturin" build --quiet --locked --out "$wheels" "$@"
     ls "$wheels"/*.whl
 }
 
@@ -39,6 +40,7 @@ install() { # ENVIRONMENT ARGUMENTS-OF-MATURIN...
 case $1 in
 wheel)
     shift
+    wrapper=../../scripts/portable.sh
     wheel --release "$@"
     ;;
 install)

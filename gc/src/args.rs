@@ -10,7 +10,7 @@ use eggs_rpc::HostAddress;
 
 /// Runs the background work of EggsFS: garbage collection, repair, scrubbing and rebalancing.
 #[derive(Clone, Debug, clap::Parser)]
-#[command(name = "eggsgc", version)]
+#[command(name = "eggsgc", version = eggs_obs::version_text())]
 pub struct Args {
     /// Number of this process, unique among all eggsgc processes
     #[arg(long)]

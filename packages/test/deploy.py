@@ -4,19 +4,24 @@ import re
 from hosts import HERE, let_in, test, told
 
 PAGE = HERE.parents[1] / 'docs/operate/deploy.md'
+INSTALLATION = '1. Install'
 REPLACEMENT = 'When a host is gone for good'
 
 
 def commands(page):
-    """All commands below a heading, by heading."""
+    """The blocks of commands below each heading."""
     sections = (section.split('\n', 1) for section in page.split('\n## ')[1:])
-    return {heading: '\n'.join(re.findall(r'```sh\n(.*?)```', text, flags=re.DOTALL)) for heading, text in sections}
+    return {heading: re.findall(r'```sh\n(.*?)```', text, flags=re.DOTALL) for heading, text in sections}
 
 
-def follow_the_page(hosts):
+def follow_the_page(hosts, suffix='.deb'):
+    """Installs the files with this suffix."""
     first, second, third = hosts
-    steps = commands(PAGE.read_text())
-    replace = steps.pop(REPLACEMENT)
+    blocks = commands(PAGE.read_text())
+    *functions, calls = blocks[INSTALLATION]
+    [install_on] = (text for text in functions if suffix in text)
+    steps = {heading: '\n'.join(texts) for heading, texts in blocks.items()} | {INSTALLATION: install_on + calls}
+    replace = install_on + steps.pop(REPLACEMENT)
     # One shell for all steps, so that variables live as long as they do for a reader.
     first.sh('\n'.join(f'echo "# {heading}" >&2\n{text}' for heading, text in steps.items()))
     told(f'the cluster of {PAGE.name} is mounted')
@@ -50,4 +55,5 @@ def read(host, name):
     return host.sh(f'sha256sum </data/{name}')
 
 
-test(3, follow_the_page)
+if __name__ == '__main__':
+    test(3, follow_the_page)

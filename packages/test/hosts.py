@@ -16,17 +16,22 @@ BEGAN = time.monotonic()
 PACKAGES = 'systemd,systemd-sysv,dbus,openssh-server,openssh-client,iproute2,fuse3,libstdc++6,kmod,logrotate,procps'
 
 
-def test(count, body):
-    """Gives a test so many hosts, with all packages in root's home directory of the first: TEST.py PACKAGES CACHE."""
-    packages, cache = map(Path, sys.argv[1:])
-    debian = base(cache)  # needs the network that this machine has
+def start_hosts(count, debian):
+    """Enters the namespaces, and returns so many hosts, from 10.0.0.1 on."""
     enter()
     run('ip', 'link', 'add', 'hosts', 'type', 'bridge')
     run('ip', 'link', 'set', 'hosts', 'up')
     hosts = [Host(f'host{number}', f'10.0.0.{number + 1}', debian) for number in range(count)]
     let_in(hosts)
-    run('cp', *packages.glob('*.deb'), hosts[0].root / 'root')
     told(f'{count} hosts are up')
+    return hosts
+
+
+def test(count, body, files='*.deb'):
+    """Gives a test so many hosts, with these files in root's home directory of the first: TEST.py PACKAGES CACHE."""
+    packages, cache = map(Path, sys.argv[1:])
+    hosts = start_hosts(count, base(cache))  # `base` needs the network that this machine has
+    run('cp', *packages.glob(files), hosts[0].root / 'root')
     try:
         body(hosts)
     except (AssertionError, subprocess.SubprocessError) as error:
@@ -81,7 +86,7 @@ def run(*command, **options):
     return subprocess.run([str(word) for word in command], check=True, **options)
 
 
-def base(cache):
+def base(cache, packages=PACKAGES):
     """A directory with a Debian that no host has booted yet; made once."""
     place = cache / 'debian'
     if not place.exists():
@@ -89,7 +94,7 @@ def base(cache):
         cache.mkdir(parents=True, exist_ok=True)
         new = cache / 'debian.new'
         run('rm', '-rf', new)
-        run('mmdebstrap', '--quiet', '--variant=minbase', f'--include={PACKAGES}', 'bookworm', new)
+        run('mmdebstrap', '--quiet', '--variant=minbase', f'--include={packages}', 'bookworm', new)
         new.rename(place)
     return place
 

@@ -365,6 +365,7 @@ def run_cases(work, wanted):
             except (AssertionError, OSError, subprocess.SubprocessError):
                 failures += 1
                 print(f'FAILED  {name}\n{traceback.format_exc(limit=2)}', flush=True)
+                print('the gateway said last:', *gateway.log.read_text(errors='replace').splitlines()[-20:], sep='\n', flush=True)
             standby.stop()
             if gateway.process.poll() is not None:
                 gateway.start()

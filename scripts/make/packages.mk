@@ -1,11 +1,12 @@
 ## Releases and packages: docs/operate/packages.md
 
 # With jemalloc, the export of traces, and a RocksDB that is compiled and linked statically.
-BUILD_DIST := ROCKSDB_COMPILE=1 cargo build --profile dist --locked --workspace \
+BUILD_DIST := ROCKSDB_COMPILE=1 scripts/portable.sh cargo build --profile dist --locked --workspace \
 	--features eggs-meta-server/jemalloc,eggs-registry-server/jemalloc,eggs-trace/otlp
 dist:
 	@scripts/deps.sh build
 	$(BUILD_DIST) $(addprefix --bin ,$(PROGRAMS))
+	@scripts/stamp.sh $(addprefix $(DIST)/,$(PROGRAMS))
 	@echo "programs are in $(DIST)"
 
 PREFIX ?= /usr/local
@@ -35,6 +36,25 @@ nfs-test: build ## exports a cluster with NFS-Ganesha, and mounts it in a Linux 
 image: deps $(if $(filter $(DIST),$(PACKED)),dist)
 	@scripts/deps.sh image
 	packages/image.sh $(CARGO_TARGET_DIR)/image $(addprefix $(PACKED)/,$(PROGRAMS))
+
+RELEASE ?= $(CARGO_TARGET_DIR)/release-files
+release: deb image python-wheel book
+	@scripts/deps.sh release
+	packages/release.sh $(RELEASE) $(addprefix $(PACKED)/,$(PROGRAMS))
+
+release-test: release ## tries the files of a release: as a user, on glibc 2.28, without AVX2, and on three hosts; needs root
+	@scripts/deps.sh release-test
+	$(EGGSFS_CACHE)/actionlint/bin/actionlint
+	python3 -B packages/test/release.py $(RELEASE) $(CARGO_TARGET_DIR)/deb-hosts
+
+compatibility-test: build ## reads the clusters and buckets that releases have written; ARGS=--write adds those of this build
+	$(call require,$(IS_ROOT),root)
+	@scripts/deps.sh test compatibility-test
+	packages/test/compatibility.sh $(BIN) $(ARGS)
+
+soak: release
+	@scripts/deps.sh soak
+	PYTHONPATH=packages/test:scripts /usr/bin/python3 -B chaos/soak/run.py $(RELEASE) $(CARGO_TARGET_DIR)/soak --seed $(SEED) $(ARGS)
 
 KUBERNETES := $(CARGO_TARGET_DIR)/kubernetes
 kubernetes-test: build ## installs both Helm charts on a Kubernetes node in namespaces, and uses volumes; needs root

@@ -10,7 +10,7 @@ use eggs_rpc::HostAddress;
 
 /// Serves the disks of one failure domain.
 #[derive(Clone, Debug, clap::Parser)]
-#[command(name = "eggsblocks", version)]
+#[command(name = "eggsblocks", version = eggs_obs::version_text())]
 pub struct Args {
     /// Number of this block server, unique in the cluster
     #[arg(long)]

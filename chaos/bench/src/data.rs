@@ -3,15 +3,13 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use eggs_admin::bench::operations::{PIECE_BYTES, name, read_range, write_file};
 use eggs_client::Client;
 use eggs_harness::{SeededContent, TestCluster};
-use eggs_proto::shard::Replace;
-use eggs_proto::{AttributeChange, InodeId, Name, NewAttributes};
+use eggs_proto::InodeId;
 
 use crate::cpu;
 use crate::report::BenchReport;
-
-const PIECE: usize = 1 << 20;
 
 /// Writes one file and reads it back.
 pub async fn measure(
@@ -22,38 +20,20 @@ pub async fn measure(
 ) -> Result<()> {
     let pattern = SeededContent {
         seed: 1,
-        bytes: 64 * PIECE,
+        bytes: 64 * PIECE_BYTES,
     }
     .make();
     let gigabytes = bytes as f64 / 1e9;
     let meter = DataMeter::start(cluster)?;
-    let attributes = NewAttributes::new(0o644, 0, 0);
-    let mut writer = client.create(InodeId::ROOT, attributes, "bench");
-    for piece in 0..bytes / PIECE {
-        let from = piece % 64 * PIECE;
-        writer
-            .write(&pattern[from..from + PIECE])
-            .await
-            .context("write")?;
-    }
-    let name = Name::new("bench-data").context("name a file")?;
-    let linked = writer
-        .publish_as(&name, Replace::Files, AttributeChange::default())
-        .await
-        .context("link")?;
+    let pieces = pattern
+        .chunks(PIECE_BYTES)
+        .cycle()
+        .take(bytes / PIECE_BYTES);
+    let file = write_file(client, InodeId::ROOT, &name("bench-data")?, pieces).await?;
     meter.finish("library: write", gigabytes, report)?;
     let meter = DataMeter::start(cluster)?;
-    let reader = client.open(linked.inode).await.context("open")?;
-    let mut offset = 0;
-    while offset < reader.size() {
-        let read = reader.read_at(offset, PIECE).await.context("read")?;
-        let from = (offset as usize / PIECE) % 64 * PIECE;
-        anyhow::ensure!(
-            read[..] == pattern[from..from + read.len()],
-            "wrong bytes at {offset}"
-        );
-        offset += read.len() as u64;
-    }
+    let reader = client.open(file).await.context("open")?;
+    read_range(&reader, 0..bytes, &pattern).await?;
     meter.finish("library: read", gigabytes, report)
 }
 

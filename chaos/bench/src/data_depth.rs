@@ -5,7 +5,8 @@ use std::sync::OnceLock;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use eggs_client::Client;
+use eggs_admin::bench::operations::{make_directories, name};
+use eggs_client::{Client, own_attributes};
 use eggs_harness::{SeededContent, TestCluster};
 use eggs_proto::shard::Replace;
 use eggs_proto::{AttributeChange, InodeId};
@@ -15,7 +16,6 @@ use crate::cpu;
 use crate::data_limits::DataLimits;
 use crate::data_writes::beside_a_paused_disk;
 use crate::idle::settled;
-use crate::operations::{ATTRIBUTES, make_directories, name};
 use crate::report::BenchReport;
 
 const PIECE: usize = 1 << 20;
@@ -143,7 +143,9 @@ impl DataPlan<'_> {
     async fn write(&self, file: &str, megabytes: usize) -> Result<(InodeId, WorkCost)> {
         let pattern = pattern();
         self.timed(async {
-            let mut writer = self.client.create(InodeId::ROOT, ATTRIBUTES, "bench");
+            let mut writer = self
+                .client
+                .create(InodeId::ROOT, own_attributes(0o644), "bench");
             for piece in 0..megabytes {
                 let from = piece % 64 * PIECE;
                 let bytes = &pattern[from..from + PIECE];
@@ -226,7 +228,7 @@ impl DataPlan<'_> {
     /// Measures files of 10 KiB: time, CPU and disk space.
     async fn small(&self, report: &mut BenchReport) -> Result<()> {
         const BYTES: usize = 10 << 10;
-        let dirs = make_directories(self.client, "small", 64).await?;
+        let dirs = make_directories(self.client, InodeId::ROOT, "small", 64).await?;
         let stored_before = stored_bytes(self.cluster)?;
         let content = SeededContent {
             seed: 3,
@@ -239,7 +241,7 @@ impl DataPlan<'_> {
                 let mut made = Vec::new();
                 for n in 0..self.small_files / 64 {
                     let dir = dirs[(worker + n) % dirs.len()];
-                    let mut writer = self.client.create(dir, ATTRIBUTES, "bench");
+                    let mut writer = self.client.create(dir, own_attributes(0o644), "bench");
                     writer.write(content).await.context("write")?;
                     let change = AttributeChange::default();
                     let linked = writer

@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use eggs_client::Client;
+use eggs_admin::bench::operations::name;
+use eggs_client::{Client, own_attributes};
 use eggs_harness::TestCluster;
 use eggs_proto::shard::Replace;
 use eggs_proto::{AttributeChange, InodeId};
 
-use crate::operations::{ATTRIBUTES, name};
 use crate::report::BenchReport;
 
 /// Files per round. With 200, the two slowest are above the 99th percentile.
@@ -40,7 +40,7 @@ async fn round(client: &Client, prefix: &str, content: &[u8]) -> Result<Vec<Dura
     let mut took = Vec::with_capacity(FILES);
     for n in 0..FILES {
         let began = Instant::now();
-        let mut writer = client.create(InodeId::ROOT, ATTRIBUTES, "bench");
+        let mut writer = client.create(InodeId::ROOT, own_attributes(0o644), "bench");
         writer.write(content).await.context("write")?;
         let name = name(format!("{prefix}{n}"))?;
         let change = AttributeChange::default();

@@ -4,13 +4,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use anyhow::Result;
+use eggs_admin::bench::operations::{create, make_directories, name};
 use eggs_proto::{InodeId, Name};
 use futures::future::try_join_all;
 use xxhash_rust::xxh64::xxh64;
 
 use crate::idle::settled;
 use crate::metadata::MetadataPlan;
-use crate::operations::{create, make_directories, name};
 use crate::progress::telling;
 use crate::report::BenchReport;
 use crate::{cpu, disk};
@@ -26,7 +26,8 @@ pub struct SpreadFiles {
 
 impl SpreadFiles {
     pub async fn make(plan: &MetadataPlan<'_>, files: u64) -> Result<Self> {
-        let dirs = make_directories(&plan.machines[0], "crowd", plan.directories).await?;
+        let dirs =
+            make_directories(&plan.machines[0], InodeId::ROOT, "crowd", plan.directories).await?;
         let spread_files = Self { dirs, files };
         let next = AtomicU64::new(0);
         let (made, next) = (&spread_files, &next);

@@ -4,12 +4,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use eggs_admin::bench::operations::{create, make_directories, name};
 use eggs_client::Client;
 use eggs_proto::InodeId;
 use futures::future::try_join_all;
 
 use crate::metadata::MetadataPlan;
-use crate::operations::{create, make_directories, name};
 use crate::outcome::CountedUnit;
 use crate::progress::telling;
 use crate::report::BenchReport;
@@ -27,7 +27,7 @@ pub async fn measure(
     report: &mut BenchReport,
 ) -> Result<()> {
     let (cluster, client) = (plan.cluster, &plan.machines[0]);
-    let dir = make_directories(client, "huge", 1).await?[0];
+    let dir = make_directories(client, InodeId::ROOT, "huge", 1).await?[0];
     let disk_before = disk::shard_bytes(cluster)?;
     let (begin, before) = (Instant::now(), cpu::seconds_by_role(cluster)?);
     fill(client, dir, entries).await?;

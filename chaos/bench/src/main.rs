@@ -27,7 +27,6 @@ mod metadata;
 mod mirror;
 mod mount;
 mod mounted;
-mod operations;
 mod outcome;
 mod progress;
 mod repair;

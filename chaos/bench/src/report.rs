@@ -1,5 +1,6 @@
 //! Figures with names and units.
 
+use eggs_admin::bench::load::percentiles_ms;
 use serde_json::json;
 
 /// All figures of a run, in order.
@@ -25,12 +26,9 @@ impl BenchReport {
     }
 
     /// Adds the median and the 99th percentile of latencies in microseconds.
-    pub fn percentiles(&mut self, what: &str, mut micros: Vec<u32>) {
-        micros.sort_unstable();
-        for percent in [50, 99] {
-            let at = micros.len() * percent / 100;
-            let found = micros.get(at).or(micros.last()).copied().unwrap_or(0);
-            self.add(&format!("{what}: p{percent}"), f64::from(found) / 1e3, "ms");
+    pub fn percentiles(&mut self, what: &str, micros: Vec<u32>) {
+        for (percent, ms) in [50, 99].into_iter().zip(percentiles_ms(micros)) {
+            self.add(&format!("{what}: p{percent}"), ms, "ms");
         }
     }
 

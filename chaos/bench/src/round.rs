@@ -1,11 +1,11 @@
 //! A round: many clients repeat one operation until the time is over.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use eggs_admin::bench::load::ClosedLoop;
 use eggs_client::Client;
 use eggs_harness::TestCluster;
-use futures::future::try_join_all;
 
 use crate::outcome::{LateTables, RoundOutcome, UsageMeter};
 
@@ -46,30 +46,26 @@ impl<'a> BenchRound<'a> {
 
     /// Repeats an operation, which must reach a server. It gets the client and the number of its
     /// operations so far.
-    pub async fn run<F>(
+    pub async fn run<E, F>(
         &self,
         operation: impl Fn(RoundClient<'a>, u64) -> F,
     ) -> Result<RoundOutcome>
     where
-        F: Future<Output = Result<()>>,
+        F: Future<Output = Result<(), E>>,
+        anyhow::Error: From<E>,
     {
         let meter = UsageMeter::begin(self.cluster)?;
-        let (begin, requests) = (Instant::now(), self.count_requests());
-        let operation = &operation;
-        let workers = (0..self.clients).map(|index| {
+        let requests = self.count_requests();
+        let load = ClosedLoop {
+            workers: self.clients,
+            time: self.bound,
+            count_max: u64::MAX,
+        };
+        let work = |index: usize, count| {
             let client = &self.machines[index % self.machines.len()];
-            let worker = RoundClient { client, index };
-            async move {
-                let mut micros = Vec::new();
-                while begin.elapsed() < self.bound {
-                    let start = Instant::now();
-                    operation(worker, micros.len() as u64).await?;
-                    micros.push(u32::try_from(start.elapsed().as_micros()).unwrap_or(u32::MAX));
-                }
-                anyhow::Ok(micros)
-            }
-        });
-        let micros = try_join_all(workers).await?.concat();
+            operation(RoundClient { client, index }, count)
+        };
+        let micros = load.repeat(work).await?;
         let count = micros.len() as u64;
         self.check_requests(requests, count)?;
         meter.end(count, micros, self.late_tables).await

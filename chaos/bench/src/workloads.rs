@@ -4,12 +4,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use eggs_admin::bench::operations::{
+    create, lookup, make_directories, make_directory, name, rename, stat,
+};
 use eggs_client::Client;
 use eggs_proto::{InodeId, LIST_ENTRIES_MAX};
 use futures::future::try_join_all;
 
 use crate::dataset::SpreadFiles;
-use crate::operations::{create, lookup, make_directories, make_directory, name, rename, stat};
 use crate::outcome::{CountedUnit, RoundOutcome, UsageMeter};
 use crate::round::{BenchRound, RoundClient};
 
@@ -86,13 +88,19 @@ impl BenchDataset {
         operations: &[BenchOperation],
     ) -> Result<Self> {
         let known = name("known")?;
-        let dirs = make_directories(client, &format!("{prefix}spread"), directories).await?;
+        let dirs = make_directories(
+            client,
+            InodeId::ROOT,
+            &format!("{prefix}spread"),
+            directories,
+        )
+        .await?;
         if operations.contains(&BenchOperation::Lookup) {
             try_join_all(dirs.iter().map(|dir| create(client, *dir, &known))).await?;
         }
         let (parent, listed) = (
-            make_directories(client, &format!("{prefix}parent"), 1).await?[0],
-            make_directories(client, &format!("{prefix}listed"), 1).await?[0],
+            make_directories(client, InodeId::ROOT, &format!("{prefix}parent"), 1).await?[0],
+            make_directories(client, InodeId::ROOT, &format!("{prefix}listed"), 1).await?[0],
         );
         if operations.contains(&BenchOperation::List) {
             make_listed(client, listed).await?;
@@ -172,7 +180,7 @@ impl BenchDataset {
             let (client, index) = (worker.client.clone(), worker.index as u64);
             async move {
                 let (dir, name) = spread_files.draw(number << 48 | index << 32 | n)?;
-                lookup(&client, dir, &name).await
+                anyhow::Ok(lookup(&client, dir, &name).await?)
             }
         };
         round.run(one).await

@@ -14,6 +14,7 @@
 pub mod access;
 pub mod audit_log;
 pub mod backup;
+pub mod bench;
 pub mod clock;
 pub mod disks;
 pub mod drain;

@@ -9,6 +9,7 @@ use eggs_admin::AdminSession;
 use eggs_client::{Client, ClientError, FollowLast, PathCause, PathContext as _, Resolved};
 use eggs_proto::{ClusterMap, NewAttributes};
 use rustix::fs::Mode;
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::GlobalOptions;
 use crate::failure::{ExitStatus, VerbFailure};
@@ -136,4 +137,17 @@ pub(crate) fn advise_identities(path: &str) {
         "eggscli: identities, quotas and policies stay with the old directory. If {path} replaces \
          a team's, type `eggscli access identity issue NAME --root={path} FILE` with its former options"
     );
+}
+
+/// Returns a function that waits for the next SIGINT or SIGTERM. These no longer end the process.
+pub(crate) fn watch_signals() -> Result<impl AsyncFnMut(), VerbFailure> {
+    let watch = |kind| signal(kind).map_err(|error| VerbFailure::local("watch", "signals", &error));
+    let mut interrupt = watch(SignalKind::interrupt())?;
+    let mut terminate = watch(SignalKind::terminate())?;
+    Ok(async move || {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    })
 }

@@ -44,7 +44,7 @@ use request_trace::CommandTrace;
 /// Exit codes: 0 success, 1 failure, 2 usage error, 3 partial success, 4 the cluster is degraded
 /// (`status`, `fsck`), 5 the cluster is unreachable.
 #[derive(Debug, Parser)]
-#[command(name = "eggscli", version, max_term_width = 100)]
+#[command(name = "eggscli", version = eggs_obs::version_text(), max_term_width = 100)]
 #[command(override_help = include_str!("overview.txt"))] // clap cannot group commands
 pub struct CommandLine {
     #[command(flatten)]

@@ -55,7 +55,7 @@ fn every_verb_takes_json_and_bad_arguments_are_usage_errors() {
             .json
     );
     for bad in [
-        &["ln", "a"][..],
+        &["cp", "-l", "-r", "a", "b"][..],
         &["put", "-r", "--delete", "local", ""],
         &["get", "-r", "--delete", "", "local"],
         &["get", "-r", "--delete", "/a", ""],

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// Serve volumes to Kubernetes, as a driver of the Container Storage Interface.
 #[derive(Debug, clap::Parser)]
-#[command(name = "eggscsi", version)]
+#[command(name = "eggscsi", version = eggs_obs::version_text())]
 pub struct DriverArguments {
     #[command(subcommand)]
     pub(crate) role: RoleOptions,

@@ -33,7 +33,7 @@ const CRASHED: i32 = 101;
 
 /// Mount an EggsFS.
 #[derive(Parser)]
-#[command(name = "eggsfuse", version)]
+#[command(name = "eggsfuse", version = eggs_obs::version_text())]
 struct Arguments {
     /// The registry, as one or more HOST:PORT separated by commas
     #[arg(

@@ -8,9 +8,10 @@ use crate::roster::MemberRole;
 
 /// Runs a whole EggsFS cluster on this machine.
 #[derive(Debug, Parser)]
-#[command(name = "eggsrun", version, args_conflicts_with_subcommands = false)]
+#[command(name = "eggsrun", version = eggs_obs::version_text(), args_conflicts_with_subcommands = false)]
 pub struct Cli {
-    /// Directory that holds the cluster: data, logs, secrets. Made if it does not exist.
+    /// Directory that holds the cluster: data, logs, secrets. Made if it does not exist
+    /// [default: ~/eggsfs].
     #[arg(long, global = true)]
     pub dir: Option<PathBuf>,
 

@@ -253,6 +253,13 @@ fn print_banner(layout: &ClusterLayout, current: &RunningCluster) {
     println!("  logs       {}", layout.log_dir().display());
     println!();
     println!("Try, in another shell:");
+    let program = std::env::current_exe().unwrap_or_default();
+    if let Some(programs) = program
+        .parent()
+        .filter(|it| !preflight::search_path().contains(&it.to_path_buf()))
+    {
+        println!("  export PATH=\"{}:$PATH\"", programs.display());
+    }
     if let Some(mount) = &current.mount {
         println!("  echo hello > {}/greeting", mount.display());
     }
@@ -263,6 +270,7 @@ fn print_banner(layout: &ClusterLayout, current: &RunningCluster) {
             format!(" --registry {registry}")
         };
         println!("  eggscli{option} ls -l /");
+        println!("  eggscli{option} bench");
     }
     println!("  eggsrun --dir {} status", layout.dir().display());
 }

@@ -43,8 +43,9 @@ const USAGE: u8 = 2;
 fn main() -> ExitCode {
     eggs_obs::generate_if_asked(Cli::command);
     let cli = Cli::parse();
-    let Some(dir) = cli.dir.clone() else {
-        eprintln!("eggsrun: which cluster? Give --dir DIR; a new directory becomes a new cluster");
+    let in_home = || Some(std::env::home_dir()?.join("eggsfs"));
+    let Some(dir) = cli.dir.clone().or_else(in_home) else {
+        eprintln!("eggsrun: this user has no home directory; give --dir DIR");
         return ExitCode::from(USAGE);
     };
     let starting = cli.command.is_none();

@@ -25,6 +25,11 @@ pub fn create_directories(layout: &ClusterLayout) -> Result<()> {
     Ok(())
 }
 
+/// The directories of the variable `PATH`.
+pub fn search_path() -> Vec<PathBuf> {
+    std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect()
+}
+
 /// Checks whether mounting can work, and makes the mount point.
 pub fn prepare_mount_point(path: &Path) -> Result<PathBuf> {
     fs::OpenOptions::new()
@@ -35,6 +40,14 @@ pub fn prepare_mount_point(path: &Path) -> Result<PathBuf> {
             "open /dev/fuse: load the fuse module ('modprobe fuse'), run as a user who may use it, \
          or start with --no-mount",
         )?;
+    let has_helper = |dir: &PathBuf| {
+        ["fusermount3", "fusermount"]
+            .iter()
+            .any(|it| dir.join(it).exists())
+    };
+    if !rustix::process::geteuid().is_root() && !search_path().iter().any(has_helper) {
+        bail!("fusermount3 is missing: install the package fuse3, or start with --no-mount");
+    }
     mounts::detach(path); // left by a daemon that was killed
     fs::create_dir_all(path)
         .with_context(|| format!("create the mount point {}", path.display()))?;

@@ -11,7 +11,7 @@ use eggs_proto::units::{parse_duration, parse_within};
 
 /// Serve a directory of EggsFS through the S3 API.
 #[derive(Parser)]
-#[command(name = "eggss3", version)]
+#[command(name = "eggss3", version = eggs_obs::version_text())]
 pub struct Arguments {
     /// The registry, as one or more HOST:PORT separated by commas
     #[arg(

@@ -17,6 +17,7 @@ pub mod mount_table;
 mod process;
 mod program;
 mod traced_format;
+mod version;
 
 pub use command_line::parse_options;
 pub use health::{Health, notify_started};
@@ -28,3 +29,4 @@ pub use metrics::{
 };
 pub use program::{ONE_THREAD, run_program};
 pub use prometheus_client;
+pub use version::version_text;

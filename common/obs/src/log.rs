@@ -82,7 +82,7 @@ pub fn start_log(program: &'static str, options: LogOptions) {
     if let Some(complaint) = complaint {
         tracing::warn!(complaint, "log filter ignored");
     }
-    let (version, pid) = (env!("CARGO_PKG_VERSION"), std::process::id());
+    let (version, pid) = (crate::version_text(), std::process::id());
     tracing::info!(program, version, pid, "starting");
 }
 

@@ -53,7 +53,7 @@ pub struct LevelChange {
 /// All levels, from [`FeatureLevel::FIRST`] on. A release that changes a format adds one at the
 /// end.
 pub const LEVELS: &[LevelChange] = &[LevelChange {
-    version: "0.2.0",
+    version: "0.3.0",
     adds: "all formats of the first release",
 }];
 

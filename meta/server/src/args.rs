@@ -17,7 +17,7 @@ use crate::{InitialMembership, RunningServer, ServerConfig};
 
 /// Command line arguments of both servers.
 #[derive(Clone, Debug, Parser)]
-#[command(version, about = "A metadata server of EggsFS")]
+#[command(version = eggs_obs::version_text(), about = "A metadata server of EggsFS")]
 pub struct ServerArgs {
     /// Number of this server among the shard servers, or among the CDC servers, counted from 0
     #[arg(long)]

@@ -14,7 +14,7 @@ use eggs_rpc::{Credentials, HostAddress, HttpsAcceptor};
 
 /// One replica of the EggsFS registry, with its dashboard.
 #[derive(Debug, Parser)]
-#[command(name = "eggsshuckle", version)]
+#[command(name = "eggsshuckle", version = eggs_obs::version_text())]
 pub struct Args {
     /// Number of this registry process, as listed in --peers.
     #[arg(long, value_name = "N")]

@@ -31,7 +31,7 @@ fn grow(cluster: &mut HandCluster) -> Result<()> {
     cluster.write_files("/other", 1, 2 << 20)?;
     run(cluster, "eggscli mkdir -p /data/deep/er")?;
     cluster.write_files("/data/deep/er/small", 2, 100_000)?;
-    run(cluster, "eggscli ln /data/f1 /other/link")?;
+    run(cluster, "eggscli cp -l /data/f1 /other/link")?;
     run(cluster, "eggscli cp /data/f2 /data/copy")?;
     for host in 3..6 {
         cluster.start(&format!("blocks{host}"), "")?;

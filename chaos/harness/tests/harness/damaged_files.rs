@@ -54,7 +54,7 @@ fn health_names_damaged_files_until_repaired_replaced_or_deleted() -> Result<()>
         cluster.start_all(3, "20M=1+2")?;
         cluster.write_files("/data", 4, FILE_BYTES)?;
         cluster.write_files("/other", 1, FILE_BYTES)?;
-        let link = "eggscli mkdir /links; eggscli ln /data/f0 /links/f0";
+        let link = "eggscli mkdir /links; eggscli cp -l /data/f0 /links/f0";
         cluster.run(link)?.ok()?;
         cluster.run("cp written/data/f0 copy-of-f0")?.ok()?;
         // After the first scrub, only readers and `gc scrub` find damage.

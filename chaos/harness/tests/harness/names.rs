@@ -123,7 +123,7 @@ fn du_becomes_exact_after_writes_moves_and_removals() -> Result<()> {
 fn rm_and_mv_refuse_paths_that_only_lead_to_a_directory() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::small())?;
     let run_line = |line: &str| cluster.cli(&line.split(' ').collect::<Vec<_>>())?.ok();
-    for line in ["mkdir /dir", "write /dir/file kept", "ln -s dir /link"] {
+    for line in ["mkdir /dir", "write /dir/file kept", "cp -s dir /link"] {
         run_line(line)?;
     }
     for line in ["rm -r /link/", "rm -r /dir/.", "mv /link/ /moved"] {
@@ -131,4 +131,25 @@ fn rm_and_mv_refuse_paths_that_only_lead_to_a_directory() -> Result<()> {
     }
     run_line("cat /link/file")?;
     run_line("rm -r /dir/ /link").map(drop)
+}
+
+#[test]
+fn bench_measures_each_operation_and_leaves_no_name() -> Result<()> {
+    let cluster = TestCluster::start(ClusterOptions::small())?;
+    cluster.operate("policy set / extent 20M=3+2")?;
+    let printed = cluster.cli(&["bench", "--time=100ms", "--json"])?.ok()?;
+    let report: serde_json::Value = serde_json::from_str(&printed)?;
+    for round in 0..12 {
+        ensure!(
+            report["rounds"][round]["per_second"].as_f64() > Some(0.0),
+            "{report}"
+        );
+    }
+    // A run that fails removes its files, too.
+    cluster.operate("mkdir /full")?;
+    cluster.operate("quota set /full --bytes 1M")?;
+    ensure!(cluster.cli(&["bench", "/full"])?.ok().is_err());
+    let left = cluster.cli(&["find", "/", "--name=bench-*"])?.ok()?;
+    ensure!(left.is_empty(), "{left}");
+    Ok(())
 }

@@ -82,7 +82,7 @@ fn only_operators_shorten_retention(cluster: &TestCluster) -> Result<()> {
     as_client(cluster, "write /other text")?;
     for words in [
         "mv /long/below /out",
-        "ln /long/file /out",
+        "cp -l /long/file /out",
         "mv --exchange /other /long/file",
     ] {
         ensure_refused(as_client(cluster, words), "shorter retention")?;

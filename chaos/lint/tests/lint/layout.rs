@@ -238,6 +238,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-bench",
         &[
+            "eggs-admin",
             "eggs-cluster",
             "eggs-proto",
             "eggs-rpc",

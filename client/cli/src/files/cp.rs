@@ -1,14 +1,15 @@
 //! The verb `eggscli cp`.
 
 use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
-use eggs_client::{FollowLast, PathContext as _};
+use eggs_client::{Client, ClientError, FollowLast, PathContext as _, own_attributes};
 use eggs_proto::InodeKind;
 use eggs_sync::{SyncTarget, Synchronizer, TreeNode};
 
 use super::copying::{CopyJob, TreeCopyArgs, count_bytes};
-use super::paths::{file_name, nonempty_path, resolve_target, tree_target};
+use super::paths::{file_name, nonempty_path, resolve_name, resolve_target, tree_target};
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::VerbResult;
@@ -21,6 +22,12 @@ pub(crate) struct CopyArgs {
     /// same size and modification time are skipped.
     #[arg(short, long)]
     recursive: bool,
+    /// Make TARGET a hard link to the file instead of a copy. TARGET must not exist.
+    #[arg(short, long, conflicts_with_all = ["recursive", "symbolic_link"])]
+    link: bool,
+    /// Make TARGET a symlink with the text SOURCE. TARGET must not exist.
+    #[arg(short, long, conflicts_with = "recursive")]
+    symbolic_link: bool,
     #[command(flatten)]
     pub(super) tree: TreeCopyArgs,
     /// The file or directory to copy.
@@ -33,6 +40,12 @@ pub(crate) struct CopyArgs {
 }
 
 pub(super) async fn run(context: &VerbContext, args: CopyArgs) -> VerbResult {
+    if args.link || args.symbolic_link {
+        args.tree.refuse_for_file()?;
+        let created = create_link(&context.client, &args).await;
+        created.with_path("create the link", args.target)?;
+        return Ok(ExitStatus::Fine);
+    }
     let found = context
         .resolve_path(&args.source, FollowLast::Yes, "read")
         .await?;
@@ -60,4 +73,16 @@ pub(super) async fn run(context: &VerbContext, args: CopyArgs) -> VerbResult {
         async |copier: Synchronizer<'_>| copier.copy_file(client, source, path, &target).await;
     job.run_copy(total, work).await?;
     Ok(ExitStatus::Fine)
+}
+
+async fn create_link(client: &Client, args: &CopyArgs) -> Result<(), ClientError> {
+    let new = resolve_name(client, &args.target).await?;
+    if args.symbolic_link {
+        let (text, attributes) = (args.source.as_bytes(), own_attributes(0o777));
+        client.symlink(new.dir, &new.name, text, attributes).await?;
+        return Ok(());
+    }
+    let source = resolve_name(client, &args.source).await?;
+    let file = client.lookup(source.dir, &source.name).await?.inode;
+    client.hard_link(source, new, file).await
 }

@@ -8,7 +8,6 @@ mod du;
 mod find;
 mod get;
 mod history;
-mod ln;
 mod ls;
 mod mkdir;
 mod mv;
@@ -47,7 +46,6 @@ pub(crate) enum FileVerb {
     Rm(rm::RemoveArgs),
     Mv(mv::MoveArgs),
     Stat(stat::StatArgs),
-    Ln(ln::LinkArgs),
     #[command(subcommand)]
     Policy(policy::PolicyVerb),
     #[command(subcommand)]
@@ -94,7 +92,6 @@ impl FileVerb {
             Self::Rm(args) => rm::run(context, args).await,
             Self::Mv(args) => mv::run(context, args).await,
             Self::Stat(args) => stat::run(context, args).await,
-            Self::Ln(args) => ln::run(context, args).await,
             Self::Policy(args) => policy::run(context, args).await,
             Self::Retention(args) => retention::run(context, args).await,
             Self::Quota(args) => quota::run(context, args).await,

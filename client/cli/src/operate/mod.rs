@@ -2,6 +2,7 @@
 
 mod audit;
 mod authority;
+mod bench;
 mod clock;
 mod dashboard;
 mod disk;
@@ -43,6 +44,7 @@ pub(crate) enum OperatorVerb {
         #[arg(short = 'n', long, default_value = "5")]
         count: std::num::NonZeroUsize,
     },
+    Bench(bench::BenchArgs),
     /// Manage, back up and recover the replicas of the metadata, finish upgrades, and check
     /// clocks. Most of this needs the cluster secret.
     Meta(meta::MetaArgs),
@@ -90,7 +92,9 @@ impl OperatorVerb {
             | Self::Disk(disk::DiskVerb::List)
             | Self::Gc(gc::GcVerb::Status | gc::GcVerb::Damaged(_))
             | Self::Access(AccessVerb::Audit(audit::AuditVerb::Show)) => SecretUse::Unused,
-            Self::Meta(_) | Self::Access(AccessVerb::SignIn(_)) => SecretUse::Optional,
+            Self::Bench(_) | Self::Meta(_) | Self::Access(AccessVerb::SignIn(_)) => {
+                SecretUse::Optional
+            }
             Self::Fsck(_) | Self::Disk(_) | Self::Gc(_) | Self::Top { .. } | Self::Access(_) => {
                 SecretUse::Required
             }
@@ -105,6 +109,7 @@ impl OperatorVerb {
             Self::Status => status::run(session).await,
             Self::Meta(args) => Box::pin(args.run(session)).await,
             Self::Mirror(args) => Box::pin(args.run(session)).await,
+            Self::Bench(args) => Box::pin(bench::run(session, args)).await,
             Self::Fsck(args) => args.run(&admin.await?.client, format).await,
             Self::Disk(verb) => verb.run(&admin.await?, format).await,
             Self::Gc(verb) => verb.run(&admin.await?, format).await,

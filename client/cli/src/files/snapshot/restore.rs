@@ -11,10 +11,9 @@ use eggs_client::{EntryPath, PathContext as _};
 use eggs_proto::Name;
 use eggs_sync::{EntryAction, SyncCounts, SyncEvent, Synchronizer};
 use serde::Serialize;
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::{find_snapshot, resolve_frozen, snapshot_name};
-use crate::context::{VerbContext, advise_identities, parse_relative, show_path};
+use crate::context::{VerbContext, advise_identities, parse_relative, show_path, watch_signals};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::files::copying::{check_failures, print_plan};
 use crate::files::paths::nonempty_path;
@@ -152,17 +151,4 @@ pub(super) async fn clone_snapshot(context: &VerbContext, args: CloneArgs) -> Ve
     let counts = cloned.ok_or_else(|| VerbFailure::new(ExitStatus::Failed, sentence))?;
     advise_identities(&show_path(path));
     context.format.print(&RestoreSummary(counts))
-}
-
-/// Returns a function that waits for the next SIGINT or SIGTERM. These no longer end the process.
-fn watch_signals() -> Result<impl AsyncFnMut(), VerbFailure> {
-    let watch = |kind| signal(kind).map_err(|error| VerbFailure::local("watch", "signals", &error));
-    let mut interrupt = watch(SignalKind::interrupt())?;
-    let mut terminate = watch(SignalKind::terminate())?;
-    Ok(async move || {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
-    })
 }

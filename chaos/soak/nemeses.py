@@ -1,0 +1,85 @@
+"""The faults. Each function causes one, ends it, and returns what it has hit. No fault may fail a call of a client.
+
+A restart would hide a leak. So no fault ends a process of the first server or of the first client.
+"""
+import contextlib
+import os
+import time
+
+from deployment import retry
+from hosts import run
+
+
+def draw_unit(site, dice, hosts):
+    return dice.choice([(host, unit) for host in hosts for unit in site.list_units(host)])
+
+
+def kill_process(site, dice):
+    host, unit = draw_unit(site, dice, site.servers[1:])
+    host.sh(f'systemctl kill -s KILL {unit}')
+    return unit
+
+
+def pause_process(site, dice):
+    host, unit = draw_unit(site, dice, site.servers)
+    host.sh(f'systemctl kill -s STOP {unit}; sleep {dice.randint(2, 40)}; systemctl kill -s CONT {unit}')
+    return unit
+
+
+def crash_host(site, dice):
+    """After a minute, the collectors begin to rebuild its disks."""
+    host = dice.choice(site.servers[1:])
+    host.kill()
+    time.sleep(dice.randint(20, 120))
+    site.boot(host)
+    return host.name
+
+
+def drop_packets(host, condition, seconds):
+    nft = 'nsenter', '-t', host.pid, '-n', 'nft'
+    for hook, side in ('input', 'iifname'), ('output', 'oifname'):
+        run(*nft, f'table inet fault {{ chain {hook} {{ type filter hook {hook} priority 0; {side} eth0 {condition} drop; }}; }}')
+    time.sleep(seconds)
+    run(*nft, 'delete table inet fault')
+    return host.name
+
+
+def cut_off_host(site, dice):
+    """The first server is also a client, whose calls would fail."""
+    return drop_packets(dice.choice(site.servers[1:]), '', dice.randint(5, 60))
+
+
+def lose_packets(site, dice):
+    return drop_packets(dice.choice(site.servers + site.clients), 'numgen random mod 100 < 3', 30)
+
+
+def flip_bits(site, dice):
+    """Unless the scrub finds this damage, it adds up until the oldest files are lost."""
+    host, damaged = dice.choice(site.servers), 0
+    for block in dice.choice(site.list_disks(host)).glob('blocks/*/*'):
+        with contextlib.suppress(FileNotFoundError), block.open('r+b') as file:  # the collector may erase it
+            if dice.random() < 0.3:
+                os.pwrite(file.fileno(), bytes([file.read(1)[0] ^ 1]), 0)
+                damaged += 1
+    return f'{damaged} blocks of {host.name}'
+
+
+def restart_servers(site, dice):
+    host = dice.choice(site.servers[1:])
+    host.sh('eggsfs-restart')
+    return host.name
+
+
+def restart_mount(site, _dice):
+    site.clients[1].sh("systemctl restart 'eggsfuse-*'")
+    return site.clients[1].name
+
+
+def replace_authority(site, _dice):
+    """The certificates of processes last 30 days, so this has to end them."""
+    site.operate('eggscli access authority replace')
+    retry(lambda: site.operate('eggscli access authority finish'), seconds=180)
+    return 'all certificates'
+
+
+NEMESES = kill_process, pause_process, crash_host, cut_off_host, lose_packets, flip_bits, restart_servers, restart_mount, replace_authority
