@@ -92,11 +92,21 @@ static bool is_overdue(const struct eggsfs_locks *locks)
 	return time_after(jiffies, locks->confirmed + 2 * msecs_to_jiffies(EGGS_LOCK_RENEW_MS));
 }
 
+/* Unsaved content must not replace that of the next holder. */
+static void fail_draft(struct inode *inode)
+{
+	struct eggsfs_draft *draft = eggsfs_lock_draft(inode);
+
+	if (!IS_ERR_OR_NULL(draft)) {
+		draft->error = -EIO;
+		eggsfs_unlock_draft(draft);
+	}
+}
+
 static int send(struct eggsfs_locks *locks, const struct wire_lock_range *ranges, u32 count)
 {
 	struct eggsfs *fs = eggsfs_of(locks->inode->i_sb);
 	bool continues = locks->count && (count || is_overdue(locks));
-	struct eggsfs_draft *draft;
 	int err;
 
 	if (locks->is_lost)
@@ -109,12 +119,7 @@ static int send(struct eggsfs_locks *locks, const struct wire_lock_range *ranges
 	pr_warn_ratelimited("eggsfs: locks of inode %llu expired: other hosts may have had them\n",
 			    locks->file);
 	WRITE_ONCE(locks->is_lost, true);
-	/* Unsaved content must not replace that of the next holder. */
-	draft = eggsfs_lock_draft(locks->inode);
-	if (!IS_ERR_OR_NULL(draft)) {
-		draft->error = -EIO;
-		eggsfs_unlock_draft(draft);
-	}
+	fail_draft(locks->inode);
 	return -ENOLCK;
 }
 
@@ -156,6 +161,8 @@ int eggsfs_check_locks(struct inode *inode)
 			return -EINTR;
 		locks->is_unsure |= locks->count && is_overdue(locks);
 		err = tell_shard(locks, NULL);
+		if (err)
+			fail_draft(inode);
 		mutex_unlock(&locks->lock);
 	}
 	return err || READ_ONCE(locks->is_lost) ? -EIO : 0;

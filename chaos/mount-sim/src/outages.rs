@@ -33,10 +33,11 @@ pub async fn run_programs() {
     }
 
     // A hidden replacement and an edit are both unsaved when their lock expires.
-    for (policy, flags, is_rewritten) in [
-        (EditPolicy::Append, O_TRUNC, false),
-        (EditPolicy::On, 0, false),
-        (EditPolicy::Append, O_TRUNC, true),
+    for (policy, flags, unlocks_early, is_rewritten) in [
+        (EditPolicy::Append, O_TRUNC, false, false),
+        (EditPolicy::On, 0, false, false),
+        (EditPolicy::On, 0, true, false),
+        (EditPolicy::Append, O_TRUNC, false, true),
     ] {
         cluster.set_policy(Policy::Edit(policy));
         sleep_ms(OUTAGE_MS).await;
@@ -63,7 +64,10 @@ pub async fn run_programs() {
                 .await,
         );
         next.release();
-        // This call waits for the end of the outage, and so races with the next renewal.
+        if unlocks_early {
+            assert!(holder.set_lock(LockRequest::End(7, range)).await.is_err());
+        }
+        // Otherwise this call waits for the end of the outage, and races with the next renewal.
         sleep_ms(OUTAGE_MS / 2 - 5_000).await;
         assert!(holder.sync().await.is_err());
         sleep_ms(OUTAGE_MS).await;

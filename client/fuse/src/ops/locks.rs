@@ -12,6 +12,8 @@ use eggs_client::ClientError;
 use eggs_open_file::{FileLocks, HeldLock, LockRequest, OpenFile, TableOwner};
 use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks};
 use eggs_proto::{InodeId, LOCK_RENEW_MS, Refusal};
+use futures::FutureExt as _;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::bugs::{MountBug, planted};
@@ -28,6 +30,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(64);
 /// `close` returns before the mount ends the `flock` of the file. So a process that does not want
 /// to wait still gives the holder's mount this much time.
 const CLOSE_DELAY: Duration = Duration::from_millis(50);
+/// The pause between two attempts of an overdue renewal.
+const OVERDUE_PAUSE: Duration = Duration::from_secs(1);
 
 fn file_of(node: &FileNode) -> FsResult<InodeId> {
     let view = node.view.lock();
@@ -198,12 +202,15 @@ impl FileSystem {
         let (takes, mut result) = (matches!(request, LockRequest::Take(_)), Ok(true));
         let shows = held.table.releases_bytes(&next) && !planted(MountBug::UnlockBeforeShowing);
         if shows && node.view.lock().lost.is_none() {
-            if self.locks.overdue_lease(file).is_some() {
-                self.renew_once(file, held).await; // the task of the renewals waits for this turn
+            let show = async {
+                let mut open = node.lock().await?;
+                open.core.prepare_unlock();
+                FsResult::Ok(self.settle_file(node, open).await.map(|_| true))
+            };
+            result = Box::pin(self.renew_during(file, held, show)).await?;
+            if result.is_err() && self.locks.overdue_lease(file).is_some() {
+                self.lose_locks(file, held).await; // or a later `close` would store the changes
             }
-            let mut open = node.lock().await?;
-            open.core.prepare_unlock();
-            result = self.settle_file(node, open).await.map(|_| true);
         }
         if next.ranges() != held.table.ranges() {
             match self.send_locks(file, held, next.ranges()).await {
@@ -250,6 +257,9 @@ impl FileSystem {
         held.renewal = Some(AbortOnDropHandle::new(renewal));
         let renewed = self.send_locks(file, held, held.table.ranges()).await;
         held.is_lost |= renewed == Ok(false);
+        if renewed.is_err() && !held.is_lost {
+            self.locks.leases.lock().insert(file, LockLease::Inherited);
+        }
         !held.is_lost
     }
 
@@ -318,6 +328,29 @@ impl FileSystem {
         Ok(())
     }
 
+    /// Awaits a store of a caller that has the turn, and so keeps the task of the renewals waiting.
+    async fn renew_during<T>(
+        self: &Arc<Self>,
+        file: InodeId,
+        held: &mut LockedRanges,
+        store: impl Future<Output = T>,
+    ) -> T {
+        let done = CancellationToken::new();
+        let renew = async {
+            while tokio::time::timeout(OVERDUE_PAUSE, done.cancelled())
+                .await
+                .is_err()
+            {
+                if self.locks.overdue_lease(file).is_some() {
+                    self.renew_once(file, held).await;
+                }
+            }
+        };
+        futures::future::join(store.inspect(|_| done.cancel()), renew)
+            .await
+            .0
+    }
+
     async fn renew_once(self: &Arc<Self>, file: InodeId, held: &mut LockedRanges) {
         if self.send_locks(file, held, held.table.ranges()).await == Ok(false) {
             self.lose_locks(file, held).await;
@@ -327,9 +360,8 @@ impl FileSystem {
     fn renew_locks(self: Arc<Self>, file: InodeId) -> futures::future::BoxFuture<'static, ()> {
         Box::pin(async move {
             loop {
-                let is_overdue = self.locks.overdue_lease(file).is_some();
-                let pause_ms = LOCK_RENEW_MS / if is_overdue { 10 } else { 1 };
-                tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+                let pause = self.locks.overdue_lease(file).map(|_| OVERDUE_PAUSE);
+                tokio::time::sleep(pause.unwrap_or(Duration::from_millis(LOCK_RENEW_MS))).await;
                 let mut turn = self.locks.lock_file(file).await;
                 self.renew_once(file, &mut turn.ranges).await;
             }

@@ -12,7 +12,6 @@ use crate::kernel::attr::SeenAttributes;
 use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
 use crate::mount::metrics;
-use crate::tables::handles::FileHandle;
 
 impl FileSystem {
     /// A process closes one descriptor of an open file, and waits. That also ends its record locks.
@@ -25,7 +24,7 @@ impl FileSystem {
         let open = self.handles.any_file(handle)?;
         let others = self.store_companions(&open.node, owner).await;
         let stored = if open.writes && !planted(MountBug::FlushDropped) {
-            self.store_at_close(who, &open, owner).await
+            self.store_at_close(who, handle, owner).await
         } else {
             Ok(())
         };
@@ -43,12 +42,13 @@ impl FileSystem {
     async fn store_at_close(
         self: &Arc<Self>,
         who: Caller,
-        open: &FileHandle,
+        handle: u64,
         owner: TableOwner,
     ) -> FsResult<()> {
-        let node = &open.node;
+        let node = &self.handles.file(handle)?.node.clone();
         let mut file = node.lock().await?;
-        open.check_intact()?; // the changes may be those of a later writer
+        // If the handle is lost by now, it decides nothing about the changes.
+        self.handles.file(handle)?;
         let is_seen = who.pid != 0 && file.core.is_replacement() && !file.core.is_nameless();
         let numbers = [node.id.0, self.shown_number(file.attributes.inode).0];
         let kernel = self.kernel.get().filter(|_| is_seen);

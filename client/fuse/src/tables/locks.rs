@@ -26,6 +26,8 @@ pub(crate) struct MountLocks {
 pub(crate) enum LockLease {
     /// The shard has granted a request that began then. Only the boot time counts a suspension.
     Granted(Instant, Duration),
+    /// An earlier daemon has sent the last renewal.
+    Inherited,
     /// The changes that the locks have guarded are not yet set aside.
     Expired,
 }
@@ -42,7 +44,7 @@ impl LockLease {
                 let age = began.elapsed().max(boot_time().saturating_sub(since_boot));
                 age > Duration::from_millis(2 * LOCK_RENEW_MS)
             }
-            Self::Expired => true,
+            Self::Inherited | Self::Expired => true,
         }
     }
 }
