@@ -27,7 +27,7 @@ class SoakSite:
         for host in hosts:
             self.attach_disks(host)
             run('tar', '-C', host.root / 'root', '-xf', tarball)
-            host.sh('eggsfs-*/install.sh; rm -r eggsfs-*')
+            host.sh('eggsfs-*/install.sh 2>&1; rm -r eggsfs-*')
             shutil.copy(Path(__file__).with_name('workloads.py'), host.root / 'root')
             host.sh('umask 077; cat >/etc/eggsfs/keys', input=f'[[key]]\nid = "soak"\nsecret = "{secret}"\n')
             host.sh('umask 077; cat >/etc/eggsfs/s3.env', input=f'AWS_ACCESS_KEY_ID=soak\nAWS_SECRET_ACCESS_KEY={secret}\nAWS_REGION=us-east-1\n')

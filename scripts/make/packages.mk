@@ -48,7 +48,6 @@ release-test: release ## tries the files of a release: as a user, on glibc 2.28,
 	python3 -B packages/test/release.py $(RELEASE) $(CARGO_TARGET_DIR)/deb-hosts
 
 compatibility-test: build ## reads the clusters and buckets that releases have written; ARGS=--write adds those of this build
-	$(call require,$(IS_ROOT),root)
 	@scripts/deps.sh test compatibility-test
 	packages/test/compatibility.sh $(BIN) $(ARGS)
 
