@@ -181,7 +181,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         } else {
             APPEND_TIMEOUT.max(option.soft_ttl())
         };
-        let Some((_, channel)) = &self.peer else {
+        let Some((peer, channel)) = &self.peer else {
             return Err(self.unreachable("unknown process"));
         };
         let committed = committed_end(&rpc);
@@ -212,6 +212,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             }
             other => {
                 if matches!(other, PeerResponse::Reclaimed) {
+                    self.net.catch_ups.forget_installed(*peer);
                     self.net.reclaimed.note_follower();
                 }
                 Err(self.unexpected_response(&other))

@@ -54,6 +54,13 @@ impl CatchUps {
         self.0.lock().values().map(|catch_up| catch_up.next).min()
     }
 
+    /// The follower has no state. If it had installed a checkpoint, it has deleted that, and the
+    /// entries after it would only keep the leader from sending another.
+    pub(crate) fn forget_installed(&self, peer: NodeId) {
+        let mut all = self.0.lock();
+        all.retain(|it, catch_up| *it != peer || !catch_up.is_installed);
+    }
+
     pub(crate) fn contains(&self, peer: NodeId) -> bool {
         self.0.lock().contains_key(&peer)
     }
@@ -91,7 +98,8 @@ pub(crate) fn first_needed(group: &Group, purged: u64) -> Option<u64> {
     catch_ups.retain(|peer, catch_up| {
         let has_caught_up = next_of(peer).is_some_and(|next| next + LAG_MAX > leader.last_log);
         let heard = replica.monitor.since_answer(*peer);
-        let is_gone = heard.is_none_or(|ago| ago > RECEIVER_SILENCE);
+        let is_gone =
+            !leader.progress.contains_key(peer) || heard.is_none_or(|ago| ago > RECEIVER_SILENCE);
         !(catch_up.is_installed && (has_caught_up || is_gone))
     });
     let followers = leader.progress.keys().filter(|peer| **peer != leader.node);

@@ -140,8 +140,14 @@ async fn delete_state(group: &Group, timeout: Duration) -> bool {
     if last_applied_if_quiet(group, timeout).is_none() || !replica.reclaimed.try_set() {
         return false;
     }
-    // Check again: `try_set` excludes new appends from here on.
-    let seen = last_applied_if_quiet(group, timeout).filter(|_| has_left(group));
+    // Check again: `try_set` excludes new appends from here on. The metrics may not show the last
+    // one yet.
+    let committed = replica
+        .raft
+        .with_raft_state(|it| it.local_committed().copied());
+    let committed = committed.await.ok().flatten();
+    let seen = last_applied_if_quiet(group, timeout)
+        .filter(|last| committed == Some(*last) && has_left(group));
     let Some(last) = seen else {
         replica.reclaimed.set(false);
         return false;

@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use eggs_proto::NodeId;
+use eggs_proto::meta::GroupMembers;
 use eggs_proto::replicas::TroubleKind;
+use eggs_proto::{GroupId, NodeId};
 use eggs_raft::{Limits, Transport, TransportError};
 use parking_lot::Mutex;
 
@@ -19,6 +20,8 @@ const AWAY: u32 = 2;
 pub struct ChunkGate {
     is_closed: AtomicBool,
     loses_second_response: AtomicBool,
+    /// Keeps the entries of the load from the follower.
+    loses_entries: AtomicBool,
     arrived: Mutex<Vec<Bytes>>,
 }
 
@@ -40,6 +43,12 @@ impl Transport for GatedTransport {
         deadline: Duration,
     ) -> Result<(Bytes, Bytes), TransportError> {
         let Self(gate, inner) = self;
+        if gate.loses_entries.load(Ordering::SeqCst)
+            && to == node_id(AWAY)
+            && body.windows(4).any(|it| it == b"load")
+        {
+            return Err(TransportError::Unreachable(to, "reset by peer".into()));
+        }
         let response = inner.send(to, body, chunk.clone(), deadline).await?;
         if chunk.is_empty() {
             return Ok(response);
@@ -69,6 +78,7 @@ async fn outrun(catch_up_bytes: u64) -> (Cluster, Load) {
         checkpoint_entries: 50,
         kept_entries: 10,
         catch_up_bytes,
+        left_kept_ms: 1,
         ..Limits::default()
     };
     let mut cluster = Cluster::start_with(3, 1, limits, TIMING).await;
@@ -145,5 +155,27 @@ async fn a_lost_response_repeats_one_chunk() {
     let arrived = cluster.chunks.arrived.lock().clone();
     assert!(arrived[0] != arrived[1] && arrived[1] == arrived[2]);
     assert!(!arrived[1..].contains(&arrived[0]));
+    cluster.shutdown().await;
+}
+
+/// A returning replica does that if its checkpoint is older than its admission.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_that_deletes_its_checkpoint_gets_another() {
+    let (mut cluster, load) = outrun(1 << 30).await;
+    let (leader, index) = begin_transfer(&mut cluster).await;
+    wait_for_purge(&cluster, 1 - leader, index.map(|it| it + 20)).await;
+    load.end().await;
+    cluster.chunks.loses_entries.store(true, Ordering::SeqCst);
+    cluster.chunks.is_closed.store(false, Ordering::SeqCst);
+    wait_for_purge(&cluster, AWAY, Some(20)).await;
+    let without_it = GroupMembers {
+        group: GroupId(0),
+        version: 1,
+        voters: (0..AWAY).map(node_id).collect(),
+    };
+    let follower = cluster.nodes[AWAY as usize].as_ref().unwrap();
+    follower.learn_members(&[without_it]);
+    let is_repeated = async || cluster.chunks.arrived.lock().get(1).map(drop);
+    eventually("second transfer", is_repeated).await;
     cluster.shutdown().await;
 }

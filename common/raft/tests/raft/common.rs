@@ -15,6 +15,7 @@ use eggs_machine::{
 use eggs_proto::meta::MemberStep;
 use eggs_proto::{GroupId, NodeId, ProcessRole, RequestId, Time};
 use eggs_raft::{Group, GroupSpec, Limits, Node, NodeConfig, StartError, Timing};
+use futures::FutureExt as _;
 use tokio::task::JoinHandle;
 
 use crate::catch_up::ChunkGate;
@@ -164,17 +165,21 @@ impl Cluster {
 
     /// Repeats one membership step until it succeeds.
     pub async fn change(&self, group: u16, change: MemberStep) {
-        let mut last_refusal = String::new();
+        let mut report_at = within(10_000);
         eventually("change of members", async || {
             let leader = self.leader(group).await;
             let group = self.group(leader, group);
             let Err(error) = group.change_members(change, within(3_000)).await else {
                 return Some(());
             };
-            let refusal = format!("node {leader} refuses {change:?}: {error:?}");
-            if refusal != last_refusal {
-                eprintln!("{refusal}; {:?}", group.status());
-                last_refusal = refusal;
+            if Instant::now() > report_at {
+                report_at = within(20_000);
+                eprintln!("node {leader} refuses {change:?}: {error:?}");
+                for node in self.nodes.iter().flatten() {
+                    let status = node.group(group.id()).map(|it| it.status());
+                    let fault = node.wait_fatal().now_or_never();
+                    eprintln!("{}: {status:?}, fault: {fault:?}", node.id());
+                }
             }
             None
         })

@@ -126,7 +126,7 @@ impl GroupMachine {
     }
 
     fn apply_entry(&mut self, entry: &LogEntry) -> Result<Replies, Fault> {
-        if self.context.reclaimed.is_set() && !planted(Bug::ReclaimedTakesEntries) {
+        if self.applied.reclaimed && !planted(Bug::ReclaimedTakesEntries) {
             let what = "an entry for a deleted state";
             return Err(Fault::Entry(what.into()));
         }
@@ -232,6 +232,7 @@ impl GroupMachine {
             self.context.reclaimed.set(false);
             return false;
         }
+        self.applied.reclaimed = true;
         let done = self.state.delete_group(self.group, &last);
         done.map_err(|fault| self.report_fault(&fault)).is_ok()
     }
