@@ -8,6 +8,7 @@
 #if __has_include(<linux/filelock.h>)
 #include <linux/filelock.h>
 #endif
+#include <linux/ktime.h>
 #include <linux/random.h>
 #include <linux/slab.h>
 
@@ -28,7 +29,7 @@ struct eggsfs_locks {
 	bool is_renewed;
 	bool is_unsure; /* the shard may have other ranges than these */
 	bool is_lost; /* they have expired, and programs still hold them */
-	unsigned long confirmed; /* when the shard last took them, in jiffies */
+	ktime_t confirmed; /* the boot time, which counts suspensions, of the last renewal */
 	u32 count;
 	struct wire_lock_range *ranges; /* that the shard has; NULL if there are none */
 };
@@ -89,7 +90,7 @@ static int gather(struct inode *inode, const struct file_lock *wanted,
 /* Otherwise a shard without these locks has only ended them on an earlier request. */
 static bool is_overdue(const struct eggsfs_locks *locks)
 {
-	return time_after(jiffies, locks->confirmed + 2 * msecs_to_jiffies(EGGS_LOCK_RENEW_MS));
+	return ktime_ms_delta(ktime_get_boottime(), locks->confirmed) > 2 * EGGS_LOCK_RENEW_MS;
 }
 
 /* Unsaved content must not replace that of the next holder. */
@@ -107,13 +108,14 @@ static int send(struct eggsfs_locks *locks, const struct wire_lock_range *ranges
 {
 	struct eggsfs *fs = eggsfs_of(locks->inode->i_sb);
 	bool continues = locks->count && (count || is_overdue(locks));
+	ktime_t began = ktime_get_boottime();
 	int err;
 
 	if (locks->is_lost)
 		return -ENOLCK;
 	err = eggsfs_set_locks(fs, locks->file, locks->client, continues, ranges, count);
 	if (!err)
-		locks->confirmed = jiffies;
+		locks->confirmed = began;
 	if (err != -ESTALE)
 		return err;
 	pr_warn_ratelimited("eggsfs: locks of inode %llu expired: other hosts may have had them\n",
