@@ -13,6 +13,8 @@ HOSTS = 8
 ENVIRONMENT = 'set -a; . /etc/eggsfs/cluster.conf; . /etc/eggsfs/s3.env; set +a\n'
 BUCKET = 's3://backup/soak --endpoint http://10.0.0.8:9000 --key-file /etc/eggsfs/mirror.key'
 COLLECTOR_OPTIONS = 'repair-after = "1m"\nscrub-every = "5m"\n'
+# The default cache would take hours to fill, and look like a leak.
+METADATA_OPTIONS = 'cache-size = "16M"\n'
 
 
 class SoakSite:
@@ -78,6 +80,8 @@ class SoakSite:
                 self.operate(f'eggsfs-setup --issue {number} | ssh {host.address} eggsfs-setup --join')
             (host.root / 'etc/eggsfs/eggsblocks.toml').write_text('disk = ["hdd:/var/lib/eggsfs/a", "hdd:/var/lib/eggsfs/b"]\n')
             (host.root / 'etc/eggsfs/eggsgc.toml').write_text(COLLECTOR_OPTIONS)
+            for program in 'eggsshard', 'eggscdc':
+                (host.root / f'etc/eggsfs/{program}.toml').write_text(METADATA_OPTIONS)
             host.sh(f'chown eggsfs: /var/lib/eggsfs/[ab]; systemctl -q enable --now {" ".join(self.list_units(host))}')
         retry(lambda: self.operate('eggscli policy set / extent 64K=1+2,20M=2+2; eggscli policy set / class 0'), seconds=300)
         self.wait_until_healthy()

@@ -42,7 +42,8 @@ class Timeline:
             self.log_sizes[host] = at, size
 
     def sample_processes(self, site):
-        for host in site.servers + site.clients:
+        """The faults restart the servers of other hosts, whose memory then shows their age."""
+        for host in site.servers[0], *site.clients:
             for process in list_processes(host):
                 with contextlib.suppress(OSError):  # a fault has ended it
                     words = (process / 'cmdline').read_text().split('\0')

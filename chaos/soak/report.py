@@ -17,7 +17,7 @@ def summarize_minutes(series, summary):
     def group(points):
         return itertools.groupby(points, lambda point: int(point[0]))
 
-    return {name: [(minute + 0.5, summary([value for _, value in some])) for minute, some in group(points)] for name, points in series.items()}
+    return {name: [(minute + 0.5, summary([value for _, value in some])) for minute, some in group(points)] for name, points in sorted(series.items())}
 
 
 def draw_plot(series, faults, minutes, scale):
@@ -46,8 +46,8 @@ def format_table(header, rows):
 
 
 def write_report(path, facts, verdicts, timeline):
-    """`verdicts` has a list of failures for each check."""
-    title = f'Soak test of EggsFS: {"FAILED" if any(verdicts.values()) else "passed"}'
+    """`verdicts` has a list of failures for each check. It is empty while the run lasts."""
+    title = f'Soak test of EggsFS: {"FAILED" if any(verdicts.values()) else "passed" if verdicts else "still running"}'
     results = [(check, '\n'.join([f'FAILED ({len(found)})', *found[:10]]) if found else 'passed') for check, found in verdicts.items()]
     parts = [f'<!DOCTYPE html><html lang="en"><meta charset="utf-8"><title>{title}</title><style>{STYLE}</style><h1>{title}</h1>',
              format_table([], facts.items()), '<h2>Checks</h2>', format_table(['check', 'result'], results),

@@ -72,12 +72,14 @@ class SoakRun:
         while not ended.wait(SAMPLE_SECONDS):
             self.timeline.sample(self.site)
 
-    def cause_faults(self):
+    def cause_faults(self, out):
         dice, waiting = random.Random(self.options.seed), []
         time.sleep(2 * CALM_SECONDS)
         while (began := self.timeline.now()) < self.options.minutes:
             assert all(worker.listener.is_alive() for worker in self.workers), 'a workload has crashed'
-            waiting = waiting or dice.sample(NEMESES, len(NEMESES))
+            if not waiting:
+                write_report(out / 'report.html', self.list_facts(), {}, self.timeline)
+                waiting = dice.sample(NEMESES, len(NEMESES))
             nemesis = waiting.pop()
             name, victim = nemesis.__name__.replace('_', ' '), nemesis(self.site, random.Random(dice.random()))
             self.timeline.faults.append((began, self.timeline.now(), name, victim))
@@ -122,7 +124,7 @@ class SoakRun:
         ended = threading.Event()
         sampling = ThreadPoolExecutor().submit(self.sample_until, ended)
         try:
-            self.judge('the cluster becomes healthy after each fault', self.cause_faults)
+            self.judge('the cluster becomes healthy after each fault', self.cause_faults, out)
             self.judge('no call fails or returns wrong data', lambda: [it for worker in self.workers for it in worker.finish()])
             self.judge('another host finds each acknowledged write', self.compare_tree, self.site.servers[0], '/data/soak')
             self.judge('fsck is clean, and the replicas agree', self.check_metadata)
