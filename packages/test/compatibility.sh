@@ -107,6 +107,17 @@ write_release() {
     tar --sort=name --sparse -cf - . | xz -9 >"$archive"
 }
 
+restore_backup() {
+    rm -rf cluster/data/{shuckle,shard,cdc}* cluster/crew.json
+    eggsrun --dir cluster --daemon --no-mount --force-new-registry >/dev/null
+    eggscli meta restore backup
+    eggsrun --dir cluster stop >/dev/null
+    start_cluster
+    describe_tree data | diff -a tree.txt -
+    describe_tree data/.snapshots/first | diff -a snapshot.txt -
+    stop_cluster
+}
+
 read_release() { # ARCHIVE
     cd "$(mktemp -d -p "$WORK")"
     tar -xf "$1"
@@ -135,6 +146,7 @@ read_release() { # ARCHIVE
         eggsrun --dir cluster start blocks$number
     done
     stop_cluster
+    restore_backup
     echo "this build reads all that $(cat written-by) has written"
 }
 
