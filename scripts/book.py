@@ -54,7 +54,7 @@ def stage_page(stage, page):
         target = resolve_link(page, link[0])
         if target == SUMMARY:
             target = ROOT / 'toc.html'
-        elif target.suffix == '.png':
+        elif target.suffix in ('.png', '.html') and target.is_relative_to(ROOT / 'docs'):
             stage_file(stage, target, target.read_bytes())
         elif target.suffix != '.md':
             target = stage_source_view(stage, target)

@@ -237,6 +237,8 @@ for part in "$@"; do
         need mkfs.ext4 e2fsprogs
         need nft nftables
         need ip iproute2
+        ;;
+    plots)
         need /usr/lib/python3/dist-packages/matplotlib python3-matplotlib
         ;;
     # Debian packages and their tests.

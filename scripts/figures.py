@@ -15,6 +15,7 @@ from pathlib import Path
 from provenance import ROOT, format_table, name_commit, name_date, name_processor
 
 RESULTS = ROOT / "docs/benchmarks/results"
+CHART = RESULTS / "jobs.png"
 PAGES = [ROOT / "README.md", *sorted(RESULTS.parent.glob("*.md"))]
 
 
@@ -75,9 +76,21 @@ def tabulate_builds(page):
     return format_table(["CPU-s/GB, all processes", "`make dist`", "`make run`", "ratio", "target"], rows) + dist.cite(page) + quick.cite(page)
 
 
-def tabulate_jobs(page, wanted, measures):
-    run, rows = SavedRun("bench-jobs"), []
-    for job in wanted:
+def collect_main_times(run):
+    """The seconds of each system in the run, by job."""
+    systems = {name: key for name, key in SYSTEMS.items() if f"{MAIN_JOBS[0]}: {key}: time" in run.figures}
+    return {job: {name: run[f"{job}: {key}: time"] for name, key in systems.items()} for job in MAIN_JOBS}
+
+
+def link_chart(page):
+    run = SavedRun("bench-jobs")
+    won = sum(min(times, key=times.get) == "EggsFS" for times in collect_main_times(run).values())
+    return f"![Times of {len(MAIN_JOBS)} jobs. EggsFS is fastest in {won}.]({CHART.relative_to(page.parent)})\n" + run.cite(page)
+
+
+def tabulate_jobs(page):
+    run, rows, measures = SavedRun("bench-jobs"), [], ["time", "CPU", "flushes"]
+    for job in JOBS:
         cells = [format_figure(*run.figures[f"{job}: {system}: {measure}"]) for measure in measures for system in ("eggs", "mfs")]
         rows.append([job, *compare_with_target(run[f"{job}: eggs: time"] / run[f"{job}: mfs: time"], JOBS[job]), *cells])
     header = [f"{measure}, {system}" for measure in measures for system in ("EggsFS", "MooseFS")]
@@ -145,12 +158,23 @@ JOBS = {
     "grep -r, cold": 0.6,
     "grep -r, again": 0.3,
 }
+SYSTEMS = {"EggsFS": "eggs", "MooseFS": "mfs", "CephFS": "ceph"}
+MAIN_JOBS = [
+    "save model",
+    "load model, cold",
+    "write samples",
+    "read samples, cold",
+    "tar x",
+    "rm -r",
+    "import numpy, cold",
+    "SQLite, commits with WAL",
+]
 TABLES = {
     "overview": lambda page: tabulate_figures(page, "bench", OVERVIEW),
     "builds": tabulate_builds,
-    "jobs": lambda page: tabulate_jobs(page, JOBS, ["time", "CPU", "flushes"]),
+    "jobs": tabulate_jobs,
     "counts of jobs": tabulate_counts,
-    "main jobs": lambda page: tabulate_jobs(page, ["save model", "load model, cold", "tar x", "rm -r"], ["time"]),
+    "main jobs": link_chart,
     "stages": lambda page: tabulate_ci(page, "stage", "minutes"),
     "slowest tests": lambda page: tabulate_ci(page, "test", "s"),
     "repair": lambda page: tabulate_simulation(page, "sim-repair"),
@@ -172,7 +196,10 @@ def render_page(page):
     return rendered
 
 
-def write_pages(_):
+def write_pages(args):
+    if args.target in (None, "bench-jobs"):
+        subprocess.run([ROOT / "scripts/deps.sh", "plots"], check=True)
+        subprocess.run([ROOT / "scripts/chart.py"], check=True)
     for page in PAGES:
         page.write_text(render_page(page))
 
@@ -217,7 +244,7 @@ def record_run(args):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     verbs = parser.add_subparsers(required=True)
-    verbs.add_parser("write", help="write the tables").set_defaults(act=write_pages)
+    verbs.add_parser("write", help="write the tables and the chart").set_defaults(act=write_pages, target=None)
     verbs.add_parser("check", help="fail if a table differs from the results").set_defaults(act=check_pages)
     record = verbs.add_parser("record", help="run a benchmark, save its results, and write the tables")
     record.add_argument("--unpublished", type=Path, metavar="DIR", help="save the results there, and leave the tables")

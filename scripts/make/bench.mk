@@ -31,8 +31,8 @@ bench-data: bench-programs ## content in depth; BASELINE=DIR runs the programs o
 bench-mount: bench-programs $(if $(IS_ROOT),bench-jobs) ## also small files and trees through the mount; with BASELINE=DIR two builds take turns
 	$(if $(BASELINE),BASELINE=$(BASELINE)) $(BENCH) mount $(MOUNT)
 
-PEERS ?= moosefs
-bench-jobs: $(MEASURED_TARGET) $(JOB_PACKAGES) ## whole jobs on the mount, beside PEERS="ceph moosefs"; needs root; JOBS="--only tar,find" for some
+PEERS ?= ceph moosefs
+bench-jobs: $(MEASURED_TARGET) $(JOB_PACKAGES) ## whole jobs on the mount, beside CephFS and MooseFS; needs root and 30 GB; PEERS=moosefs or JOBS="--only tar,find" for less
 	@for peer in $(PEERS); do scripts/deps.sh $$peer || exit; done
 	PEERS="$(PEERS)" PATH="$(MEASURED_BIN):$$PATH" $(RECORD) scripts/with-cluster.sh chaos/bench/jobs/run.sh $(JOB_PACKAGES) --json $(JOBS)
 

@@ -52,7 +52,7 @@ compatibility-test: build ## reads the clusters and buckets that releases have w
 	packages/test/compatibility.sh $(BIN) $(ARGS)
 
 soak: release
-	@scripts/deps.sh soak
+	@scripts/deps.sh soak plots
 	PYTHONPATH=packages/test:scripts /usr/bin/python3 -B chaos/soak/run.py $(RELEASE) $(CARGO_TARGET_DIR)/soak --seed $(SEED) $(ARGS)
 
 KUBERNETES := $(CARGO_TARGET_DIR)/kubernetes
