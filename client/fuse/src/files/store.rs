@@ -299,7 +299,7 @@ impl FileSystem {
                 .content
                 .upload_edit(&file.core, current.clone(), (client, target));
             if let Some(editor) = edit.await? {
-                self.confirm_locks(target.file).await?; // the upload may have outlasted them
+                self.confirm_locks(file.attributes.inode).await?; // a long upload may outlast them
                 match editor.commit(target, old.place.clone(), keep).await {
                     Err(ClientError::Refused(Refusal::Unsupported)) => {}
                     committed => return Ok(committed?),
@@ -310,7 +310,7 @@ impl FileSystem {
         file.content
             .upload_all(&file.core, current, &mut writer)
             .await?;
-        self.confirm_locks(target.file).await?;
+        self.confirm_locks(file.attributes.inode).await?;
         Ok(writer.replace_content(target, old).await?)
     }
 

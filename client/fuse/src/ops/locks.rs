@@ -3,7 +3,8 @@
 //! **Invariant:** the shard has granted what the table of a file holds. The mount shows its changes
 //! before it gives up an exclusive lock, and fetches the current content after it has got a lock.
 //!
-//! **Invariant:** while a renewal is overdue, the mount begins no commit that overwrites the file.
+//! **Invariant:** while a renewal is overdue, the mount begins no store that overwrites the file.
+//! Shards do not check locks, so a store that has begun may still complete.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

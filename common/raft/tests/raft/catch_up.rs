@@ -174,8 +174,9 @@ async fn follower_that_deletes_its_checkpoint_gets_another() {
         voters: (0..AWAY).map(node_id).collect(),
     };
     let follower = cluster.nodes[AWAY as usize].as_ref().unwrap();
+    let chunks = cluster.chunks.arrived.lock().len();
     follower.learn_members(&[without_it]);
-    let is_repeated = async || cluster.chunks.arrived.lock().get(1).map(drop);
+    let is_repeated = async || cluster.chunks.arrived.lock().get(chunks).map(drop);
     eventually("second transfer", is_repeated).await;
     cluster.shutdown().await;
 }
