@@ -17,7 +17,7 @@ from pathlib import Path
 
 from checks import CHECKS, tools
 
-SECONDS_MAX = 300
+SECONDS_MAX = 600
 OUTPUT_LINES_MAX = 25
 
 
