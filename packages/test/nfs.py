@@ -17,7 +17,7 @@ import tempfile
 import time
 import traceback
 
-from nfs_hosts import EXPORT, RECIPE, ROOT, TIMEOUT_S, USER, Gateway, Guest, shell, start_cluster, wait_for
+from nfs_hosts import EXPORT, RECIPE, ROOT, SERVER, TIMEOUT_S, USER, Gateway, Guest, shell, start_cluster, wait_for
 
 MIB = 1 << 20
 # The start of each Python program in the guest. With `pause`, it waits until the test has acted.
@@ -113,7 +113,8 @@ with open('sparse', 'wb') as f:
 
 def client_sees_changes_of_other_hosts(case):
     case.nfs('echo first >f')
-    handle = case.python("f = open('f'); pause('changed')")  # Ganesha keeps its descriptor, too
+    handle = case.python("f = open('f'); pause('open'); pause('changed')")  # Ganesha keeps its descriptor, too
+    case.at_pause('open', lambda: None)
     look = 'cat f; stat -c %a f'
     for script in ('echo other >f', 'echo more >>f', 'printf X | dd of=f conv=notrunc status=none', 'truncate -s 2 f', 'chmod 604 f'):
         shell(script, case.here)
@@ -353,7 +354,13 @@ def run_cases(work, wanted):
     shared = start_cluster(work)
     gateway, standby, guest, failures = Gateway(work, 'first'), Gateway(work, 'second'), Guest(work), 0
     gateway.start()
+    chosen = guest.run_as_root(f'mount --mkdir -t nfs {SERVER}:/eggsfs /mnt/any; findmnt -no OPTIONS /mnt/any; umount /mnt/any')
+    assert 'vers=3' in chosen.split(','), f'a client without options has chosen {chosen}'
     for version in '3', '4.2':
+        if version != '3':
+            for host in gateway, standby:
+                host.allow_version_4()
+            gateway.start()
         guest.mount(version, f'/mnt/{version}')
         for case in CASES:
             name, began = f'{case.__name__} {version}', time.monotonic()
@@ -365,7 +372,8 @@ def run_cases(work, wanted):
             except (AssertionError, OSError, subprocess.SubprocessError):
                 failures += 1
                 print(f'FAILED  {name}\n{traceback.format_exc(limit=2)}', flush=True)
-                print('the gateway said last:', *gateway.log.read_text(errors='replace').splitlines()[-20:], sep='\n', flush=True)
+                for log in gateway.log, work / 'guest.log':
+                    print(f'the end of {log.name}:', *log.read_text(errors='replace').splitlines()[-20:], sep='\n', flush=True)
             standby.stop()
             if gateway.process.poll() is not None:
                 gateway.start()

@@ -61,6 +61,10 @@ class Gateway:
             (work / name / directory).mkdir(parents=True)
         (work / name / 'etc/eggsfs/ganesha.conf').write_text(text)
 
+    def allow_version_4(self):
+        self.stop()
+        shell("sed -i 's/Protocols = 3;/Protocols = 3, 4;/' etc/eggsfs/ganesha.conf", self.work / self.name)
+
     def launch(self, command):
         self.log.touch()
         self.logged = self.log.stat().st_size
