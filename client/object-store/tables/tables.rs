@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use eggs_client::{Client, ClientConfig, Credentials, PeerRole};
+use eggs_client::{Client, ClientConfig, Credentials, HostAddress, PeerRole};
 use eggs_object_store::{EggsStore, ObjectTree};
 use futures::TryStreamExt as _;
 use url::Url;
@@ -17,7 +17,7 @@ const ROWS: i64 = 20_000;
 async fn connect() -> Result<Arc<EggsStore>> {
     let secret = std::env::var("EGGS_SECRET_FILE").context("run `make test STAGES=tables-test`")?;
     let credentials = Credentials::from_file(secret.as_ref(), PeerRole::Client)?;
-    let registry = vec![std::env::var("EGGS_REGISTRY")?.parse()?];
+    let registry = HostAddress::parse_list(&std::env::var("EGGS_REGISTRY")?)?;
     let client = Client::connect(ClientConfig::new(registry, credentials, "tables")).await?;
     Ok(Arc::new(EggsStore::new(
         ObjectTree::open(client, "/").await?,
