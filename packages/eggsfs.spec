@@ -22,7 +22,7 @@ servers, the mount and the tools. No server starts before you enable it.
 %install
 cp -a %{eggsfs_files}/. %{buildroot}
 find %{buildroot}/usr ! -type d -printf '/usr/%%P\n' -o -name 'eggs*' -printf '%%%%dir /usr/%%P\n' \
-    -o -path '*/share/eggsfs/*' -printf '%%%%dir /usr/%%P\n' >files
+    -o -path '*/share/*eggsfs*/*' -printf '%%%%dir /usr/%%P\n' >files
 
 %files -f files
 %dir /etc/eggsfs

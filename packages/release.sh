@@ -39,7 +39,7 @@ mkdir -p "$files" "$top/system"
 cp "$built"/deb/eggsfs-*_"$version"_*.deb "$built/image/$name.oci.tar" "$built/wheels/$name"-*.whl "$files"
 python3 -m zipfile -e "$files"/*.whl "$work/wheel"
 for file in "$@" "$work"/wheel/eggsfs/*.so; do check_portable "$file"; done
-for package in server client; do dpkg-deb -x "$files/eggsfs-${package}_"*.deb "$top/system"; done
+for package in server client doc; do dpkg-deb -x "$files/eggsfs-${package}_"*.deb "$top/system"; done
 rm -r "$top/system/usr/share/lintian"
 
 echo "packing the RPM"
