@@ -40,6 +40,7 @@ def follow_the_page(hosts, suffix='.deb'):
     hosts[1] = second.successor()
     let_in(hosts)
     first.sh(replace)
+    assert 'processes: 15 of 15 are up' in (status := first.sh('eggscli status')), status
     told('a new host has its place')
     for host in first, third:
         host.sh("systemctl restart 'eggs*@*'")

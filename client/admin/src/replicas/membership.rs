@@ -9,7 +9,7 @@ use eggs_cluster::{GroupError, MoveProgress};
 use eggs_proto::meta::MetaRequest;
 use eggs_proto::recovery::LostProcess;
 use eggs_proto::registry::{ListLostProcesses, RetireNode};
-use eggs_proto::{CallError, GroupId, NodeId, Refusal};
+use eggs_proto::{CallError, GroupId, NodeId, ProcessRole, Refusal};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::placement::{
@@ -165,6 +165,14 @@ async fn check_target(client: &Client, from: NodeId, to: NodeId) -> AdminResult<
         return Err(AdminError::InvalidArgument(format!(
             "{to} cannot take replicas of {from}: choose another process with the same role"
         )));
+    }
+    // A collector has no replicas, and answers no requests.
+    if to.role() == ProcessRole::Gc {
+        let map = fetch_map(client).await?;
+        if !map.current_nodes().any(|info| info.node == to) {
+            reject!("{to} has not registered: start it first");
+        }
+        return Ok(());
     }
     let answer = client.call_meta(to, &MetaRequest::Replicas { group: None });
     match answer.await.context(format!("reach {to}"))? {

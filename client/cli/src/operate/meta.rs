@@ -10,7 +10,7 @@ use eggs_admin::replicas::{self, HostCrowding};
 use eggs_admin::{AdminError, AdminSession, backup};
 use eggs_cluster::moves::Move;
 use eggs_proto::units::parse_duration;
-use eggs_proto::{GroupId, NodeId};
+use eggs_proto::{GroupId, NodeId, ProcessRole};
 
 use super::clock::ClockVerb;
 use super::upgrade::UpgradeVerb;
@@ -92,10 +92,10 @@ enum ReplicaVerb {
 #[derive(Debug, clap::Args)]
 struct RouteArgs {
     /// The process to move replicas from, such as shard1.
-    #[arg(value_parser = parse_node)]
+    #[arg(value_parser = parse_replaceable)]
     from: NodeId,
     /// The process to move replicas to.
-    #[arg(value_parser = parse_node)]
+    #[arg(value_parser = parse_replaceable)]
     to: NodeId,
     /// Allow two replicas of a group on one host, which lowers its fault tolerance.
     #[arg(long)]
@@ -277,6 +277,14 @@ fn parse_group(text: &str) -> Result<GroupId, &'static str> {
 fn parse_node(text: &str) -> Result<NodeId, &'static str> {
     let node = text.parse().ok().filter(|it| replicas::has_replicas(*it));
     node.ok_or("expected a metadata server, such as shard0, cdc1 or shuckle2")
+}
+
+/// Accepts a metadata server or a collector.
+fn parse_replaceable(text: &str) -> Result<NodeId, &'static str> {
+    match text.parse::<NodeId>() {
+        Ok(node) if node.role() == ProcessRole::Gc => Ok(node),
+        _ => parse_node(text),
+    }
 }
 
 #[cfg(test)]
