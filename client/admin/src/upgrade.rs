@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::error::{AdminError, AdminResult, ErrorContext as _, reject};
 use crate::format::show_list;
 use crate::format::table::TextTable;
-use crate::replicas::membership::try_retire;
+use crate::replicas::membership::{Retirement, try_retire};
 
 /// The feature level of the cluster, the versions of its processes, and the next step.
 #[derive(Debug, Serialize)]
@@ -78,7 +78,7 @@ pub async fn finish_upgrade(
         )));
     }
     for &node in gone {
-        if !try_retire(client, node).await? {
+        if try_retire(client, node).await? == Retirement::HasReplicas {
             reject!("{node} still has replicas: replace it first with `eggscli meta replace`");
         }
     }

@@ -151,6 +151,15 @@ fn processes_that_lost_their_replicas_are_rebuilt_by_themselves() -> Result<()> 
     // Nobody is taken away by a name under which it acts no more.
     let refused = cluster.eggsrun(&["remove", "shard1"])?;
     ensure!(!refused.status.success(), "{refused:?}");
+    for (from, to, reason) in [
+        ("shard1", "shard0", "rebuilt itself as shard1000001"),
+        ("shard9", "shard0", "has no process shard9"),
+        ("gc9", "gc0", "has no process gc9"),
+        ("gc0", "gc9", "gc9 has not registered"),
+    ] {
+        let refused = eggs_harness::meta(&cluster, &["replace", from, to])?;
+        ensure!(refused.stderr.contains(reason), "{refused:?}");
+    }
     cluster.eggsrun(&["replace", "shard1"])?.ok()?;
     let status = meta_status(&cluster)?;
     ensure!(votes(&status, "shard1000001") == 0 && votes(&status, "shard3") == 256);

@@ -75,7 +75,8 @@ pub async fn move_replica(
 /// Replaces a process in all its groups, and retires its name. Its disk may be lost.
 ///
 /// # Errors
-/// `Rejected` if `crowding` forbids a move. After `Incomplete`, a retry continues.
+/// `Rejected` if `crowding` forbids a move, or if the cluster never had the process. After
+/// `Incomplete`, a retry continues.
 pub async fn replace_process(
     session: &AdminSession,
     ProcessReplacement { from, to }: ProcessReplacement,
@@ -101,7 +102,15 @@ pub async fn replace_process(
         add_voter(session, lost, to, crowding).await?;
         moved += lost.groups.len();
     }
-    retire_process(client, lost.map_or(from, |lost| lost.node)).await?;
+    let mut running = map.nodes.iter().map(|info| info.node);
+    let renamed = running.find(|node| node.place() == from && ![from, to].contains(node));
+    if let (0, Some(renamed)) = (moved, renamed) {
+        reject!("{from} has rebuilt itself as {renamed}: replace that process instead");
+    }
+    let retirement = retire_process(client, lost.map_or(from, |lost| lost.node)).await?;
+    if moved == 0 && retirement == Retirement::Unknown {
+        reject!("the cluster has no process {from}; see `eggscli meta status`");
+    }
     let groups = if moved == 1 { "group" } else { "groups" };
     let message =
         format!("{to} has replaced {from} in {moved} {groups}; {from} must not be started again");
@@ -267,24 +276,36 @@ async fn change_groups(
     }
 }
 
-async fn retire_process(client: &Client, node: NodeId) -> AdminResult<()> {
+async fn retire_process(client: &Client, node: NodeId) -> AdminResult<Retirement> {
     let begin = Instant::now();
     // The registry learns of the new members with the next heartbeats.
-    while !try_retire(client, node).await? {
+    loop {
+        let retirement = try_retire(client, node).await?;
+        if retirement != Retirement::HasReplicas {
+            return Ok(retirement);
+        }
         if begin.elapsed() >= RETIRE_TIMEOUT {
             let cause = format!("{node} still votes in a group");
             return Err(AdminError::incomplete(cause));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Ok(())
 }
 
-/// Removes a process from the cluster permanently. Returns false if it still has replicas.
-pub(crate) async fn try_retire(client: &Client, node: NodeId) -> AdminResult<bool> {
+/// The registry's answer to the request to retire a process.
+#[derive(PartialEq, Eq)]
+pub(crate) enum Retirement {
+    Done,
+    Unknown,
+    HasReplicas,
+}
+
+/// Removes a process from the cluster permanently.
+pub(crate) async fn try_retire(client: &Client, node: NodeId) -> AdminResult<Retirement> {
     match client.call_registry(RetireNode { node }).await {
-        Ok(()) | Err(ClientError::Refused(Refusal::NotFound)) => Ok(true),
-        Err(ClientError::Refused(Refusal::NotEmpty)) => Ok(false),
+        Ok(()) => Ok(Retirement::Done),
+        Err(ClientError::Refused(Refusal::NotFound)) => Ok(Retirement::Unknown),
+        Err(ClientError::Refused(Refusal::NotEmpty)) => Ok(Retirement::HasReplicas),
         Err(error) => Err(error).context(format!("retire {node}")),
     }
 }

@@ -79,7 +79,7 @@ enum ReplicaVerb {
     },
     /// Replace a process in all its groups, even if its disk is lost, and retire its name. Start
     /// the new process first, with an empty directory and an unused number (`eggsrun --dir DIR add
-    /// shard`). Repeat the command after an interruption.
+    /// shard`). Repeat the command after an interruption. It also replaces a lost collector.
     Replace(RouteArgs),
     /// Spread the replicas of each group over distinct hosts, and evenly over the processes.
     Balance {
@@ -283,7 +283,7 @@ fn parse_node(text: &str) -> Result<NodeId, &'static str> {
 fn parse_replaceable(text: &str) -> Result<NodeId, &'static str> {
     match text.parse::<NodeId>() {
         Ok(node) if node.role() == ProcessRole::Gc => Ok(node),
-        _ => parse_node(text),
+        _ => parse_node(text).or(Err("expected a name such as shard0, cdc1, shuckle2 or gc0")),
     }
 }
 
