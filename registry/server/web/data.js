@@ -17,7 +17,7 @@ function damageTile({ unreadable_files: lost, endangered_files: weak, unreadable
   const [name, least] = ["Damaged files", is_partial ? "at least " : ""];
   const versions = old > 0 && `${counted(old, "old version")} unreadable`;
   if (lost > 0) return { name, value: `${least}${number(lost)} unreadable`, note: [weak > 0 && `${number(weak)} degraded`, versions].filter(Boolean).join(", "), tone: "bad" };
-  if (weak > 0) return { name: "Degraded files", value: `${least}${number(weak)}`, note: versions || "All files are readable", tone: "warn" };
+  if (weak > 0) return { name: "Endangered files", value: `${least}${number(weak)}`, note: versions || "All files are readable", tone: "warn" };
   if (!isCounted) return { name, value: "unknown", note: "No collector counts them", tone: "warn" };
   return { name, value: "none known", note: versions || "As of the last reads and scrubs", tone: versions && "warn" };
 }
@@ -43,7 +43,7 @@ const showFiles = table(byId("damaged-files"), {
   empty: "The collector has not named any file yet.",
   columns: [
     ["Path", "prose", pathButton],
-    ["State", "", (file) => (file.survives_losses === null ? badge("bad", "unreadable") : badge("warn", "degraded"))],
+    ["State", "", (file) => (file.survives_losses === null ? badge("bad", "unreadable") : badge("warn", "endangered"))],
     ["Scheme", "wide", (file) => file.scheme],
     ["Survives", "wide", (file) => (file.survives_losses === null ? "–" : counted(file.survives_losses, "more loss"))],
     ["Version", "", (file) => file.kind],

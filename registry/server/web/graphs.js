@@ -25,7 +25,7 @@ const GRAPHS = {
   slowest: { title: "Latency of the slowest disk, p99", unit: LATENCY, lines: [["disk_read_p99_us", "reads"], ["disk_write_p99_us", "writes"]] },
   median: { title: "Metadata latency, median", unit: LATENCY, lines: [["query_p50_us", "queries"], ["change_p50_us", "changes"]] },
   disks: { title: "Silent disks", unit: COUNT, lines: [["stale_disks", "stale"]] },
-  damage: { title: "Damaged and degraded files", unit: COUNT, lines: [["endangered_files", "degraded"], ["unreadable_files", "unreadable"]] },
+  damage: { title: "Damaged files", unit: COUNT, lines: [["endangered_files", "endangered"], ["unreadable_files", "unreadable"]] },
   clients: { title: "Clients", unit: COUNT, lines: [["clients", "connected"]] },
 };
 

@@ -89,7 +89,7 @@ fn health_names_damaged_files_until_repaired_replaced_or_deleted() -> Result<()>
 fn the_alarm_outlives_processes(cluster: &mut HandCluster) -> Result<()> {
     cluster.kill(&["gc0"]);
     cluster.start("shuckle0", "")?;
-    cluster.wait_for_status("damaged: /data/f0")?;
+    cluster.wait_for_status("unreadable: /data/f0")?;
     cluster.start("gc0", "")
 }
 
@@ -99,7 +99,7 @@ fn a_moved_file_is_found_by_a_scrub(cluster: &HandCluster) -> Result<()> {
     spoil(cluster, "/far/away/moved", 3)?;
     let scrubbed = cluster.run("eggscli gc scrub /far")?;
     ensure!(scrubbed.status.code() == Some(4), "{scrubbed:?}");
-    cluster.wait_for_status("damaged: /far/away/moved")?;
+    cluster.wait_for_status("unreadable: /far/away/moved")?;
     cluster.run("eggscli rm -r /far")?.ok()?;
     cluster.wait_healthy()?;
     let names = listed(cluster)?;

@@ -81,7 +81,7 @@ fn dashboard_follows_cluster_changes_in_a_browser() -> Result<()> {
     )?;
     browser.evaluate("location.hash = '#/data'")?;
     let at_risk = [
-        "Degraded files",
+        "Endangered files",
         "No directory has snapshots",
         "No mirror runs",
         "/load",

@@ -46,7 +46,8 @@ fn a_quiet_cluster_rebuilds_the_blocks_of_a_silent_disk() -> Result<()> {
     // Too few hosts are left to rebuild everything again.
     until("health names an endangered file", BOUND, || {
         cluster.cli(&["status"]).is_ok_and(|status| {
-            status.stdout.contains("FILES_ENDANGERED") && status.stdout.contains("degraded: /files")
+            status.stdout.contains("FILES_ENDANGERED")
+                && status.stdout.contains("endangered: /files")
         })
     })
     .map(drop)

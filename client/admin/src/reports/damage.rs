@@ -318,9 +318,9 @@ impl Display for DamageSummary {
         // The unreadable files come first.
         let state = |at: usize| {
             if (at as u64) < self.unreadable {
-                "damaged"
+                "unreadable"
             } else {
-                "degraded"
+                "endangered"
             }
         };
         for (at, file) in self.examples.iter().enumerate() {
