@@ -12,7 +12,7 @@ from pathlib import Path
 
 from deployment import BUCKET, ENVIRONMENT, HOSTS, SoakSite, retry
 from hosts import PACKAGES, base, start_hosts, told
-from measures import LATENCY, TOLERANCES, Timeline, count_bytes
+from measures import LATENCY, TOLERANCES, Timeline
 from nemeses import NEMESES
 from provenance import name_date, name_processor
 from report import write_report
@@ -21,8 +21,6 @@ SAMPLE_SECONDS = 20
 CALM_SECONDS = 30
 # Blocks of unfinished writes stay for ten minutes, and their capabilities for five more.
 EMPTYING_SECONDS_MAX = 25 * 60
-# The newest pack of a disk keeps its table of 64 KiB.
-EMPTY_PACKS_BYTES_MAX = 128 * 2**10
 
 
 class Worker:
@@ -106,11 +104,9 @@ class SoakRun:
     def check_emptying(self):
         def check_disks():
             disks = [disk for host in self.site.servers for disk in self.site.list_disks(host)]
-            files = sum(len(list(disk.glob('blocks/*/*'))) for disk in disks)
+            files = sum(len([*disk.glob('blocks/*/*'), *disk.glob('packs/*')]) for disk in disks)
             blocks = sum(disk['blocks'] for disk in self.site.ask('disk list'))
-            assert files == blocks == 0, f'the servers count {blocks} blocks, and their disks have {files} block files'
-            packed = max(count_bytes(disk / 'packs') for disk in disks)
-            assert packed <= EMPTY_PACKS_BYTES_MAX, f'the packs of a disk still take {packed} bytes'
+            assert files == blocks == 0, f'the servers count {blocks} blocks, and their disks have {files} files of blocks and packs'
 
         self.site.clients[1].sh('systemctl stop eggsmirror')
         self.site.operate('eggscli snapshot delete --force /soak $(ls /data/soak/.snapshots); eggscli rm -r /soak')
