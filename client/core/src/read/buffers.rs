@@ -3,12 +3,14 @@
 //! **Invariant:** the pool keeps at most [`KEPT_BYTES_MAX`].
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use eggs_proto::PAGE_BYTES;
 use eggs_rpc::payload_buffer;
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 
 /// The allocator handles smaller buffers well, in bytes.
 const POOLED_MIN: usize = 256 << 10;
@@ -16,9 +18,13 @@ const POOLED_MIN: usize = 256 << 10;
 const POOLED_MAX: usize = 16 << 20;
 /// Maximum size of all idle buffers, in bytes.
 const KEPT_BYTES_MAX: usize = 64 << 20;
+/// A buffer that no read has taken for this long makes room. Otherwise the pool would fill up with
+/// the sizes of past jobs, and refuse those of the current one.
+const IDLE_MAX: Duration = Duration::from_secs(10);
 
+/// Idle buffers, each with the time of its return.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct BufferPool(Arc<Mutex<Vec<BytesMut>>>);
+pub(crate) struct BufferPool(Arc<Mutex<Vec<(BytesMut, Instant)>>>);
 
 /// Returns a buffer to the pool after use.
 #[derive(Debug)]
@@ -65,19 +71,21 @@ impl BufferPool {
         let fitting = kept
             .iter()
             .enumerate()
-            .map(|(at, one)| (one.capacity(), at));
+            .map(|(at, (one, _))| (one.capacity(), at));
         let (_, at) = fitting
             .filter(|(room, _)| (len..2 * len + PAGE_BYTES).contains(room))
             .min()?;
-        Some(kept.swap_remove(at))
+        Some(kept.swap_remove(at).0)
     }
 
     fn recycle_buffer(&self, mut memory: BytesMut) {
         memory.clear();
         let mut kept = self.0.lock();
-        let sum: usize = kept.iter().map(BytesMut::capacity).sum();
+        let now = Instant::now();
+        kept.retain(|(_, returned)| now - *returned < IDLE_MAX);
+        let sum: usize = kept.iter().map(|(one, _)| one.capacity()).sum();
         if sum + memory.capacity() <= KEPT_BYTES_MAX {
-            kept.push(memory);
+            kept.push((memory, now));
         }
     }
 }
@@ -160,9 +168,23 @@ mod tests {
         second.resize(MIB, 3);
         memory.unsplit(second);
         drop(lease.into_bytes(memory));
-        assert!(pool.0.lock()[0].capacity() >= 3 * MIB);
+        assert!(pool.0.lock()[0].0.capacity() >= 3 * MIB);
         assert_eq!(at.align_offset(PAGE_BYTES), 0);
-        assert!(pool.0.lock()[0].is_empty());
+        assert!(pool.0.lock()[0].0.is_empty());
+    }
+
+    #[test]
+    fn buffers_of_a_past_job_make_room() {
+        let pool = BufferPool::default();
+        for _ in 0..KEPT_BYTES_MAX / MIB {
+            pool.recycle_buffer(BytesMut::with_capacity(MIB));
+        }
+        for (_, returned) in pool.0.lock().iter_mut().skip(1) {
+            *returned -= IDLE_MAX;
+        }
+        pool.recycle_buffer(BytesMut::with_capacity(4 * MIB));
+        assert!(pool.take_best_fit(4 * MIB).is_some());
+        assert_eq!(pool.0.lock().len(), 1);
     }
 
     #[test]
@@ -175,7 +197,7 @@ mod tests {
             })
             .collect();
         drop(lent);
-        let kept: usize = pool.0.lock().iter().map(BytesMut::capacity).sum();
+        let kept: usize = pool.0.lock().iter().map(|(one, _)| one.capacity()).sum();
         assert!(
             (KEPT_BYTES_MAX - 4 * MIB..=KEPT_BYTES_MAX).contains(&kept),
             "{kept}"
