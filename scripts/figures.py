@@ -76,10 +76,13 @@ def tabulate_builds(page):
     return format_table(["CPU-s/GB, all processes", "`make dist`", "`make run`", "ratio", "target"], rows) + dist.cite(page) + quick.cite(page)
 
 
+def list_systems(run):
+    return [name for name, key in SYSTEMS.items() if f"{MAIN_JOBS[0]}: {key}: time" in run.figures]
+
+
 def collect_main_times(run):
     """The seconds of each system in the run, by job."""
-    systems = {name: key for name, key in SYSTEMS.items() if f"{MAIN_JOBS[0]}: {key}: time" in run.figures}
-    return {job: {name: run[f"{job}: {key}: time"] for name, key in systems.items()} for job in MAIN_JOBS}
+    return {job: {name: run[f"{job}: {SYSTEMS[name]}: time"] for name in list_systems(run)} for job in MAIN_JOBS}
 
 
 def link_chart(page):
@@ -89,12 +92,12 @@ def link_chart(page):
 
 
 def tabulate_jobs(page):
-    run, rows, measures = SavedRun("bench-jobs"), [], ["time", "CPU", "flushes"]
+    run, rows = SavedRun("bench-jobs"), []
+    columns = [(measure, name) for measure in ("time", "CPU", "flushes") for name in list_systems(run)]
     for job in JOBS:
-        cells = [format_figure(*run.figures[f"{job}: {system}: {measure}"]) for measure in measures for system in ("eggs", "mfs")]
+        cells = [format_figure(*run.figures[f"{job}: {SYSTEMS[name]}: {measure}"]) for measure, name in columns]
         rows.append([job, *compare_with_target(run[f"{job}: eggs: time"] / run[f"{job}: mfs: time"], JOBS[job]), *cells])
-    header = [f"{measure}, {system}" for measure in measures for system in ("EggsFS", "MooseFS")]
-    return format_table(["job", "our time ÷ MooseFS's", "target", *header], rows) + run.cite(page)
+    return format_table(["job", "our time ÷ MooseFS's", "target", *map(", ".join, columns)], rows) + run.cite(page)
 
 
 def tabulate_counts(page):
