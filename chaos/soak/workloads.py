@@ -6,6 +6,7 @@
 Each workload has a fixed set of names, so the cluster has no reason to grow.
 """
 import hashlib
+import itertools
 import json
 import os
 import random
@@ -19,8 +20,10 @@ from pathlib import Path
 TOP = Path('/data/soak')
 DATABASE = 'database/rows.sqlite'
 DIRECTORIES, FILES = 6, 60
-# Largest sizes, with their weights: inline content, packed blocks, whole blocks, and several extents.
-SIZES = {200: 200, 50_000: 200, 2_000_000: 100, 30_000_000: 1}
+# Largest sizes, with their weights: inline content, packed blocks, and whole blocks.
+SIZES = {200: 2, 50_000: 2, 2_000_000: 1}
+# A file of two extents fills the buffer pools of a client. Drawn by chance, the first one may come late, and look like a leak.
+LARGE_BYTES, STEPS_PER_LARGE_FILE = 22_000_000, 600
 
 
 def digest_of(content):
@@ -33,7 +36,7 @@ class FileWorkload:
     operations = 'write', 'write', 'read', 'read', 'read', 'delete'
 
     def __init__(self, name, dice):
-        self.dice = dice
+        self.dice, self.steps = dice, itertools.count()
         self.paths = [f'{name}/d{number % DIRECTORIES}/f{number}' for number in range(FILES)]
         # The digests that a path may have. There are several only after a failed call. None is an absent file.
         self.allowed = {path: [None] for path in self.paths}
@@ -42,6 +45,10 @@ class FileWorkload:
             self.write(path)
 
     def step(self):
+        if next(self.steps) % STEPS_PER_LARGE_FILE == 0:
+            self.write(path := self.draw_victim(), LARGE_BYTES)
+            for operation in sorted(set(self.operations) - {'write', 'delete'}):
+                getattr(self, operation)(path)
         operation = self.dice.choice(self.operations)
         getattr(self, operation)(self.dice.choice(self.paths) if operation == 'read' else self.draw_victim())
 
@@ -55,9 +62,9 @@ class FileWorkload:
         call()
         self.allowed |= {path: self.allowed[path][-1:] for path in contents}
 
-    def write(self, path):
+    def write(self, path, size=None):
         [size_max] = self.dice.choices(list(SIZES), SIZES.values())
-        content = self.dice.randbytes(self.dice.randrange(size_max))
+        content = self.dice.randbytes(size or self.dice.randrange(size_max))
         self.change({path: content}, lambda: self.put(path, content))
 
     def read(self, path):
