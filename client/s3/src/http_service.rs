@@ -5,10 +5,10 @@ use std::time::Duration;
 use eggs_trace::TraceContext;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use hyper::header::{
-    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONTENT_LENGTH,
-    CONTENT_RANGE, CONTENT_TYPE, HeaderName, HeaderValue, ORIGIN, VARY,
+    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONNECTION,
+    CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, EXPECT, HeaderName, HeaderValue, ORIGIN, VARY,
 };
 use hyper::service::Service;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
@@ -66,6 +66,7 @@ impl Service<Request<Incoming>> for HttpService {
 impl HttpService {
     async fn answer_request(self, request: Request<Body>) -> Result<Response<Body>, HttpError> {
         let (mut head, body) = request.into_parts();
+        let skips_continue = head.headers.contains_key(EXPECT) && body.is_end_stream();
         let permission = self.cross_origin(&head).await;
         let mut answer = if head.method == Method::OPTIONS {
             let answer = answer_preflight(&head.headers, permission.is_some());
@@ -99,6 +100,10 @@ impl HttpService {
         let headers = answer.headers_mut();
         headers.extend(permission.unwrap_or_default());
         headers.insert(VARY, HeaderValue::from_static("Origin"));
+        // Whenever hyper answers without the expected `100 Continue`, the connection has to end.
+        if skips_continue {
+            headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         Ok(answer)
     }
 

@@ -296,6 +296,18 @@ def broken():
     refused("NoSuchKey", s3.get_object, **key)
 
 
+def connections():
+    """A connection stays open, unless an expected `100 Continue` has not come."""
+    expect = {"Expect": "100-continue"}
+    for method, content, headers, closes in ("PUT", b"x", expect, False), ("GET", None, {}, False), ("DELETE", None, expect, True):
+        url = urllib.parse.urlsplit(signed(f"{method.lower()}_object", {"Bucket": "data", "Key": "connection"}))
+        connection = http.client.HTTPConnection(url.netloc)
+        connection.request(method, f"{url.path}?{url.query}", content, headers)
+        answer = connection.getresponse()
+        assert answer.status < 300 and answer.will_close == closes, (method, answer.status)
+        connection.close()
+
+
 def before_snapshots():
     s3.create_bucket(Bucket="past")
     s3.put_object(Bucket="past", Key="top", Body=b"old", Metadata={"color": "green"})
@@ -332,7 +344,7 @@ def snapshots():
     refused("BucketNotEmpty", s3.delete_bucket, Bucket="past")
 
 
-STEPS = (buckets, objects, conditions, listings, copies, two_servers, uploads, versions, signatures, rights, broken, before_snapshots)
+STEPS = (buckets, objects, conditions, listings, copies, two_servers, uploads, versions, signatures, rights, broken, connections, before_snapshots)
 for step in (snapshots,) if sys.argv[1:] == ["snapshots"] else STEPS:
     step()
     print(f"{step.__name__}: as S3 has it")
