@@ -21,6 +21,8 @@ SAMPLE_SECONDS = 20
 CALM_SECONDS = 30
 # Blocks of unfinished writes stay for ten minutes, and their capabilities for five more.
 EMPTYING_SECONDS_MAX = 25 * 60
+# Otherwise glibc keeps the memory of a workload's own copies of large files, which would count as that of our library.
+WORKLOAD_ALLOCATOR = 'MALLOC_MMAP_THRESHOLD_=8388608'
 
 
 class Worker:
@@ -28,7 +30,7 @@ class Worker:
 
     def __init__(self, host, kind, seed, timeline):
         self.name, self.timeline, self.failures, self.expected = f'{kind}-{host.name}', timeline, [], None
-        command = host.command('bash', '-c', f'cd; {ENVIRONMENT} exec python3 workloads.py {kind} {self.name} {seed}')
+        command = host.command('bash', '-c', f'cd; {ENVIRONMENT} {WORKLOAD_ALLOCATOR} exec python3 workloads.py {kind} {self.name} {seed}')
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.listener = threading.Thread(target=self.listen, daemon=True)
         self.listener.start()
@@ -153,7 +155,7 @@ def main():
     parser.add_argument('release', type=Path, help='the files of `make release`')
     parser.add_argument('cache', type=Path, help='gets the system of the hosts, and the report and logs of each seed')
     parser.add_argument('--seed', type=int, default=0)
-    parser.add_argument('--minutes', type=int, default=120, help='of load and faults; the checks take up to 30 more')
+    parser.add_argument('--minutes', type=int, default=120, help='of load and faults; the checks take 2 to 30 more')
     options = parser.parse_args()
     hosts = start_hosts(HOSTS, base(options.cache, f'{PACKAGES},python3,python3-boto3'))
     out = options.cache / f'seed-{options.seed}'
