@@ -4,15 +4,17 @@ import os
 import re
 import statistics
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from pathlib import Path
 
-MEMORY, DESCRIPTORS = 'anonymous memory, MiB', 'open descriptors'
+MEMORY, TABLE_FILES, DESCRIPTORS = 'anonymous memory, MiB', 'open table files of RocksDB', 'other open descriptors'
 LOGS, METADATA = 'log output, KiB per minute', 'Raft logs and metadata, MiB'
 LATENCY, BLOCKS = 'latency, ms', 'blocks on disks, MiB'
 # A series has grown if it exceeds its earlier median times the factor, plus the constant.
 # The speed of a shared machine varies. RocksDB frees its write-ahead logs in large steps.
-TOLERANCES = {MEMORY: (1.2, 8), DESCRIPTORS: (1.2, 8), LOGS: (1.5, 2), METADATA: (1.2, 128), BLOCKS: (1.5, 64), LATENCY: (2, 5)}
+# Each of its flushes adds some 30 table files, which stay until the next compaction.
+TOLERANCES = {MEMORY: (1.2, 8), TABLE_FILES: (2, 32), DESCRIPTORS: (1.2, 8), LOGS: (1.5, 2),
+              METADATA: (1.2, 128), BLOCKS: (1.5, 64), LATENCY: (2, 5)}
 
 
 class Timeline:
@@ -50,7 +52,9 @@ class Timeline:
                     memory = re.search(r'RssAnon:\s*(\d+)', (process / 'status').read_text())
                     if memory and (name := name_program(words)):
                         self.add(MEMORY, f'{name} on {host.name}', int(memory[1]) / 2**10)
-                        self.add(DESCRIPTORS, f'{name} on {host.name}', len(os.listdir(process / 'fd')))
+                        counts = Counter(classify_descriptors(process))
+                        for measure in TABLE_FILES, DESCRIPTORS:
+                            self.add(measure, f'{name} on {host.name}', counts[measure])
 
     def find_growth(self, measure, minutes):
         """Compares the end of the second half of the run with the end of the first."""
@@ -71,6 +75,13 @@ def list_processes(host):
         return list(Path(f'/proc/{host.pid}/root/proc').glob('[0-9]*'))
     except OSError:  # the host is down
         return []
+
+
+def classify_descriptors(process):
+    """A deleted table file counts with the other descriptors, because its link ends with `(deleted)`."""
+    for link in (process / 'fd').iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            yield TABLE_FILES if os.readlink(link).endswith('.sst') else DESCRIPTORS
 
 
 def name_program(words):
