@@ -44,13 +44,13 @@ class Timeline:
             self.log_sizes[host] = at, size
 
     def sample_processes(self, site):
-        """The faults restart the servers of other hosts, whose memory then shows their age."""
+        """The faults restart the servers of other hosts and the mount of the last client, whose memory then shows their age."""
         for host in site.servers[0], *site.clients:
             for process in list_processes(host):
                 with contextlib.suppress(OSError):  # a fault has ended it
                     words = (process / 'cmdline').read_text().split('\0')
                     memory = re.search(r'RssAnon:\s*(\d+)', (process / 'status').read_text())
-                    if memory and (name := name_program(words)):
+                    if memory and (name := name_program(words)) and (name, host) != ('eggsfuse', site.clients[-1]):
                         self.add(MEMORY, f'{name} on {host.name}', int(memory[1]) / 2**10)
                         counts = Counter(classify_descriptors(process))
                         for measure in TABLE_FILES, DESCRIPTORS:
