@@ -16,7 +16,7 @@ let copiesAt = -Infinity;
 function damageTile({ unreadable_files: lost, endangered_files: weak, unreadable_old_versions: old, is_partial }, isCounted) {
   const [name, least] = ["Damaged files", is_partial ? "at least " : ""];
   const versions = old > 0 && `${counted(old, "old version")} unreadable`;
-  if (lost > 0) return { name, value: `${least}${number(lost)} unreadable`, note: [weak > 0 && `${number(weak)} degraded`, versions].filter(Boolean).join(", "), tone: "bad" };
+  if (lost > 0) return { name, value: `${least}${number(lost)} unreadable`, note: [weak > 0 && `${number(weak)} endangered`, versions].filter(Boolean).join(", "), tone: "bad" };
   if (weak > 0) return { name: "Endangered files", value: `${least}${number(weak)}`, note: versions || "All files are readable", tone: "warn" };
   if (!isCounted) return { name, value: "unknown", note: "No collector counts them", tone: "warn" };
   return { name, value: "none known", note: versions || "As of the last reads and scrubs", tone: versions && "warn" };
