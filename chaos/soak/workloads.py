@@ -42,7 +42,7 @@ class FileWorkload:
         self.allowed = {path: [None] for path in self.paths}
         for path in self.paths:
             (TOP / path).parent.mkdir(parents=True, exist_ok=True)
-            self.write(path)
+            self.write(path, LARGE_BYTES if path == self.paths[0] else None)
 
     def step(self):
         if next(self.steps) % STEPS_PER_LARGE_FILE == 0:
