@@ -8,6 +8,6 @@ commit=$(cd "$(dirname "$0")" && python3 -Bc 'import provenance; print(provenanc
 printf '%-32s' "commit $commit" >"$text"
 for program; do
     # The program may be running, and cargo has a hard link to it.
-    objcopy --update-section .eggs_commit="$text" "$program" "$program.stamped"
-    mv "$program.stamped" "$program"
+    objcopy --update-section .eggs_commit="$text" "$program" "$program.$$"
+    mv "$program.$$" "$program"
 done
