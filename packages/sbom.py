@@ -14,7 +14,7 @@ from urllib.parse import quote
 
 ROOT = Path(__file__).resolve().parent.parent
 # As in scripts/make/packages.mk.
-FEATURES = "eggs-meta-server/jemalloc,eggs-registry-server/jemalloc,eggs-trace/otlp"
+FEATURES = "jemalloc,eggs-trace/otlp"
 
 
 def run(*command):

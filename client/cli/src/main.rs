@@ -7,6 +7,10 @@ use clap::CommandFactory as _;
 // Released programs must not contain planted bugs.
 const _: () = assert!(!eggs_client::BUGS);
 
+#[cfg(feature = "jemalloc")]
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 fn main() -> ExitCode {
     eggs_obs::generate_if_asked(eggs_cli::CommandLine::command);
     eggs_trace::install_span_layer("eggscli");

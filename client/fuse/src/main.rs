@@ -93,6 +93,10 @@ struct Arguments {
     log: eggs_obs::LogOptions,
 }
 
+#[cfg(feature = "jemalloc")]
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 fn main() -> ExitCode {
     eggs_obs::generate_if_asked(Arguments::command);
     let arguments = Arguments::parse();

@@ -19,6 +19,10 @@ mod writer;
 
 use pyo3::pymodule;
 
+/// glibc would keep freed buffers for each thread: decision 120. Python keeps its own allocator.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 /// What `eggsfs` is made of; not for programs.
 #[pymodule]
 mod _native {

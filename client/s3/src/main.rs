@@ -54,6 +54,10 @@ const XML_BYTES_MAX: usize = 4 << 20;
 /// Most bytes of an HTML form that are read before it is refused.
 const FORM_BYTES_MAX: usize = 4 << 10;
 
+#[cfg(feature = "jemalloc")]
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 fn main() -> ExitCode {
     eggs_obs::generate_if_asked(Arguments::command);
     let arguments = Arguments::parse();
