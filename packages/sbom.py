@@ -15,10 +15,12 @@ from urllib.parse import quote
 ROOT = Path(__file__).resolve().parent.parent
 # As in scripts/make/packages.mk.
 FEATURES = "jemalloc,eggs-trace/otlp"
+# The library of the wheel, which has a workspace of its own.
+PYTHON_MODULE = "_native"
 
 
-def run(*command):
-    return subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True).stdout
+def run(*command, cwd=ROOT):
+    return subprocess.run(command, cwd=cwd, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 def describe(name, version, url):
@@ -39,15 +41,16 @@ def describe_crate(crate, checksums):
 def find_crates(product, programs):
     """Returns the crates of the programs and their graph, without the dependencies of tests and build scripts, and their folders."""
     host = run("rustc", "--print", "host-tuple").strip()
-    metadata = json.loads(run("cargo", "metadata", "--locked", "--format-version=1", "--filter-platform", host, "--features", FEATURES))
-    locked = tomllib.loads((ROOT / "Cargo.lock").read_text())["package"]
+    workspace, features = (ROOT / "client/python", "") if programs == [PYTHON_MODULE] else (ROOT, FEATURES)
+    metadata = json.loads(run("cargo", "metadata", "--locked", "--format-version=1", "--filter-platform", host, "--features", features, cwd=workspace))
+    locked = tomllib.loads((workspace / "Cargo.lock").read_text())["package"]
     checksums = {(crate["name"], crate["version"]): crate.get("checksum") for crate in locked}
     crates = {crate["id"]: describe_crate(crate, checksums) for crate in metadata["packages"]}
     needs = {
         node["id"]: [needed["pkg"] for needed in node["deps"] if any(use["kind"] is None for use in needed["dep_kinds"])]
         for node in metadata["resolve"]["nodes"]
     }
-    makers = {target["name"]: crate["id"] for crate in metadata["packages"] for target in crate["targets"] if "bin" in target["kind"]}
+    makers = {target["name"]: crate["id"] for crate in metadata["packages"] for target in crate["targets"] if target["kind"] in (["bin"], ["cdylib"])}
     if unknown := set(programs) - set(makers):
         sys.exit(f"sbom.py: no crate builds {', '.join(sorted(unknown))}: name programs of this workspace")
     waiting = [makers[program] for program in programs]

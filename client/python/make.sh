@@ -41,6 +41,10 @@ case $1 in
 wheel)
     shift
     wrapper=../../scripts/portable.sh
+    # maturin packs files with these names, but only from this folder.
+    trap 'rm -f LICENSE-* NOTICE' EXIT
+    cp ../../LICENSE-* .
+    python3 ../../packages/sbom.py --notices eggsfs '' _native >NOTICE
     wheel --release "$@"
     ;;
 install)

@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 import sys
+import zipfile
 from pathlib import Path
 
 from deploy import follow_the_page
@@ -28,6 +29,9 @@ def check_files():
         find_file(pattern)
     checked = read_output('sha256sum', '--check', 'SHA256SUMS', cwd=RELEASE).splitlines()
     assert len(checked) == len(list(RELEASE.iterdir())) - 1, 'a file has no checksum'
+    with zipfile.ZipFile(find_file('*.whl')) as wheel:
+        names = {Path(name).name for name in wheel.namelist()}
+    assert names >= {'LICENSE-APACHE', 'LICENSE-MIT', 'NOTICE'}, 'the wheel lacks a licence text'
     told('each file has its checksum')
 
 
