@@ -10,7 +10,7 @@ from pathlib import Path
 MEMORY, TABLE_FILES, DESCRIPTORS = 'anonymous memory, MiB', 'open table files of RocksDB', 'other open descriptors'
 LOGS, METADATA = 'log output, KiB per minute', 'Raft logs and metadata, MiB'
 LATENCY, BLOCKS = 'latency, ms', 'blocks on disks, MiB'
-# A series has grown if it exceeds its earlier median times the factor, plus the constant.
+# A series has grown if it exceeds its earlier level times the factor, plus the constant.
 # The speed of a shared machine varies. RocksDB frees its write-ahead logs in large steps.
 # Each of its flushes adds some 30 table files, which stay until the next compaction.
 TOLERANCES = {MEMORY: (1.2, 8), TABLE_FILES: (2, 32), DESCRIPTORS: (1.2, 8), LOGS: (1.5, 2),
@@ -65,9 +65,14 @@ class Timeline:
             if not all(quarters):
                 yield f'{name} has no samples in a quarter of the run'
                 continue
-            before, after = map(statistics.median, quarters)
+            before, after = (compute_level(measure, values) for values in quarters)
             if after > before * factor + constant:
                 yield f'{name} has grown from {before:.1f} to {after:.1f}'
+
+
+def compute_level(measure, values):
+    """Buffers come and go for minutes, so the median of memory jumps. A leak also raises its first decile."""
+    return sorted(values)[len(values) // 10] if measure == MEMORY else statistics.median(values)
 
 
 def list_processes(host):

@@ -51,9 +51,10 @@ def write_report(path, facts, verdicts, timeline):
     results = [(check, '\n'.join([f'FAILED ({len(found)})', *found[:10]]) if found else 'passed') for check, found in verdicts.items()]
     parts = [f'<!DOCTYPE html><html lang="en"><meta charset="utf-8"><title>{title}</title><style>{STYLE}</style><h1>{title}</h1>',
              format_table([], facts.items()), '<h2>Checks</h2>', format_table(['check', 'result'], results),
-             '<h2>Over time</h2><p>Grey bands are faults. Growth compares the median of the last quarter of the load with that of the second.']
+             '<h2>Over time</h2><p>Grey bands are faults. Growth compares the level of the last quarter of the load with that of the second.',
+             'The level is the first decile for memory, and otherwise the median.']
     for measure, series in timeline.series.items():
-        parts.append('<h3>{}</h3><p>The limit is {} times the earlier median, plus {}.'.format(measure, *TOLERANCES[measure]))
+        parts.append('<h3>{}</h3><p>The limit is {} times the earlier level, plus {}.'.format(measure, *TOLERANCES[measure]))
         if measure != LATENCY:
             parts.append(draw_plot(series, timeline.faults, timeline.now(), 'linear'))
             continue
