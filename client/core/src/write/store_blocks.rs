@@ -25,7 +25,7 @@ use crate::health::DiskFault;
 
 /// Maximum number of disks to try per block.
 const TRIES_MAX: usize = 6;
-/// Pause before the next attempt on a disk that cannot be reached and that no other can replace.
+/// Pause before the next attempt on a disk that does not answer and that no other can replace.
 const RESTART_PAUSE: Duration = Duration::from_millis(500);
 
 /// Stores all blocks. Returns their proofs, which the next request takes to the shard.
@@ -124,7 +124,7 @@ impl ExtentStore<'_> {
     /// Stores one block, on another disk if the first one fails.
     ///
     /// If no other disk can take the block, and the extent needs it, this waits for the first
-    /// one: its server may be restarting.
+    /// one: its server may be restarting, or the network may have stalled.
     async fn store_block(
         &self,
         mut place: PlacedBlock,
@@ -142,7 +142,7 @@ impl ExtentStore<'_> {
             let last = tried.len() >= TRIES_MAX || self.deadline.remaining().is_none();
             let (file, offset) = (self.transient.file, self.offset);
             let disk_health = &self.transient.client.inner.disk_health;
-            let mut is_unreachable = false;
+            let mut is_unanswered = false;
             let spare_domains = match self.write_or_overtake(&place, block.clone(), last).await {
                 WriteOutcome::Proved(proof) => return Ok((place.index, proof)),
                 WriteOutcome::Overtaken => {
@@ -163,7 +163,10 @@ impl ExtentStore<'_> {
                     if last {
                         return Err(error);
                     }
-                    is_unreachable = matches!(error, ClientError::Unreachable { .. });
+                    is_unanswered = matches!(
+                        error,
+                        ClientError::Unreachable { .. } | ClientError::Deadline { .. }
+                    );
                     self.spares.take_spare()
                 }
             };
@@ -171,7 +174,7 @@ impl ExtentStore<'_> {
             place = match replaced {
                 Ok(Some(new)) => new,
                 Ok(None) => return Err(NOWHERE.into()),
-                Err(ClientError::Refused(Refusal::NoSpace { .. })) if is_unreachable => {
+                Err(ClientError::Refused(Refusal::NoSpace { .. })) if is_unanswered => {
                     let pause = self
                         .deadline
                         .attempt_timeout(RESTART_PAUSE)

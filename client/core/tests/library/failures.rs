@@ -75,6 +75,25 @@ async fn a_write_waits_for_the_only_disk_that_can_take_a_block() {
 }
 
 #[tokio::test]
+async fn a_write_outlasts_a_stall_of_all_disks() {
+    let cluster = Cluster::with_domains(11); // the fewest for 10 data blocks
+    let client = cluster.client().await;
+    let servers = &cluster.world.blocks;
+    let stalls = servers.disks.keys().map(|it| (*it, Duration::from_mins(1)));
+    servers.delays.lock().extend(stalls);
+    let end_stall = async {
+        while servers.writes.lock().values().all(|count| *count < 2) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        servers.delays.lock().clear();
+    };
+    let bytes = noise(3 * MIB, 9);
+    let write = put(&client, InodeId::ROOT, "f", &bytes);
+    let (published, ()) = within(40, futures::future::join(write, end_stall)).await;
+    assert!(within(20, get(&client, published.inode)).await == bytes);
+}
+
+#[tokio::test]
 async fn damaged_and_missing_block_files_are_decoded_around() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
