@@ -110,7 +110,8 @@ pub(crate) fn open(
         action: format!("check the manifest in {}", path.display()),
         source,
     })?;
-    let options = database_options(kind, limits);
+    let failed = |cause| StartError::from_store(kind.name(), cause);
+    let options = database_options(kind, limits).map_err(failed)?;
     // A new store has no list yet. If a list cannot be read, the next step fails, too.
     let mut unknown = DB::list_cf(&options, path).unwrap_or_default();
     unknown.retain(|name| !families.contains(&name.as_str()));
@@ -118,7 +119,6 @@ pub(crate) fn open(
     let descriptors = names
         .chain(unknown.iter().map(String::as_str))
         .map(|name| ColumnFamilyDescriptor::new(name, family_options(kind, name, limits, memory)));
-    let failed = |cause| StartError::from_store(kind.name(), cause);
     let db = DB::open_cf_descriptors(&options, path, descriptors).map_err(failed)?;
     for name in unknown {
         let family = db.cf_handle(&name);
@@ -177,8 +177,10 @@ const fn level1_flushes(kind: StoreKind) -> u64 {
     }
 }
 
-fn database_options(kind: StoreKind, limits: &Limits) -> Options {
-    let mut options = Options::default();
+fn database_options(kind: StoreKind, limits: &Limits) -> Result<Options, rocksdb::Error> {
+    // RocksDB would preallocate 16 MiB and more for a file. If less is free, that attempt takes all
+    // of it, and other writes fail before the node has released its reserve (ADR 15).
+    let mut options = Options::default().get_options_from_string("allow_fallocate=false")?;
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_max_background_jobs(2);
@@ -207,7 +209,7 @@ fn database_options(kind: StoreKind, limits: &Limits) -> Options {
         }
         StoreKind::State => options.set_atomic_flush(true),
     }
-    options
+    Ok(options)
 }
 
 fn family_options(kind: StoreKind, name: &str, limits: &Limits, memory: &SharedMemory) -> Options {
@@ -269,8 +271,22 @@ fn family_options(kind: StoreKind, name: &str, limits: &Limits, memory: &SharedM
 #[cfg(not(feature = "sim"))]
 mod tests {
     use std::fs;
+    use std::os::unix::fs::MetadataExt;
 
     use super::*;
+
+    #[test]
+    fn a_store_takes_no_space_in_advance() {
+        let dir = tempfile::tempdir().unwrap();
+        let limits = Limits::default();
+        let memory = SharedMemory::new(&limits);
+        let db = open(StoreKind::Log, dir.path(), &["default"], &limits, &memory).unwrap();
+        db.put("key", "value").unwrap();
+        for file in fs::read_dir(dir.path()).unwrap().flatten() {
+            let bytes = file.metadata().unwrap().blocks() * 512;
+            assert!(bytes < 1 << 20, "{file:?} takes {bytes} bytes");
+        }
+    }
 
     #[test]
     fn log_compaction_waits_for_the_file_count_at_any_size() {
