@@ -1,6 +1,7 @@
 """Debian hosts with systemd and sshd on this machine, each in namespaces of its own, connected by a bridge."""
 import os
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -162,7 +163,8 @@ class Host:
         """As if the power went."""
         self.process.kill()
         self.process.wait()
-        wait_for(f'the end of {self.name}', lambda: not Path(f'/sys/class/net/to-{self.name}').exists())
+        # /sys/class/net would list the links of the outer network namespace.
+        wait_for(f'the end of {self.name}', lambda: all(link != f'to-{self.name}' for _, link in socket.if_nameindex()))
 
     def successor(self):
         """A bare host with the same address."""
