@@ -111,6 +111,21 @@ def open_sees_a_synced_edit_below_unsaved_changes():
 
 
 @check_with_edit('on')
+def open_sees_a_synced_edit_below_streamed_changes():
+    large = random.randbytes(3 << 20)  # more than the mount keeps in memory
+    for name, size in ('empty', 0), ('preallocated', 2 * len(large)):
+        put(name, b'')
+        os.truncate(name, size)
+        ours, theirs = os.open(name, os.O_RDWR), os.open(there(name), os.O_RDWR)
+        os.pwrite(ours, large, 4)
+        edit(theirs, b'them', 0)
+        same(os.pread(os.open(name, os.O_RDONLY), 8, 0), b'them' + large[:4])
+        os.pwrite(ours, large, 4 + len(large))
+        os.close(ours)
+        both(name, b'them' + 2 * large)
+
+
+@check_with_edit('on')
 def two_hosts_change_one_page_through_mappings():
     put('f', b'-' * PAGE)
     ours = mmap.mmap(os.open('f', os.O_RDWR), 0)

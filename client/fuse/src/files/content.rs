@@ -60,7 +60,7 @@ enum KeptBytes {
     Copied,
 }
 
-/// All content so far, in a transient file.
+/// The written bytes in a transient file, with holes between them.
 struct ContentStream {
     writer: FileWriter,
     /// Whether the transient file is the one that a new file is going to be.
@@ -107,8 +107,7 @@ impl FileContent {
         spool: &Path,
     ) -> FsResult<()> {
         let end = offset + data.len() as u64;
-        let base = file.base_size();
-        let kept = file.unsaved().map_or(base, |new| new.kept_bytes(base));
+        let kept = kept_bytes(file);
         match &mut self.written {
             WrittenBytes::Memory {
                 start,
@@ -126,7 +125,7 @@ impl FileContent {
                     return Ok(());
                 }
                 match stream.filter(|_| *sequential && *start == 0) {
-                    Some(stream) if kept == 0 || is_hole(self.base.as_deref()).await => {
+                    Some(stream) if has_blank_base(file, self.base.as_deref()).await => {
                         self.begin_stream(stream).await?;
                     }
                     Some(_) | None => self.spill_to_disk(file, spool).await?,
@@ -182,11 +181,6 @@ impl FileContent {
             | WrittenBytes::Lost(_) => {}
         }
         Ok(())
-    }
-
-    /// Returns true if the written bytes are in a transient file.
-    pub(crate) const fn is_streaming(&self) -> bool {
-        matches!(self.written, WrittenBytes::Stream(_))
     }
 
     /// Forgets the written bytes, because they are stored or dropped.
@@ -264,6 +258,9 @@ impl FileContent {
         let missing = file.size() - open.writer.len();
         if open.writer.shard() != near.shard() || (open.is_sealed && missing > 0) {
             return Ok(None);
+        }
+        if !has_blank_base(file, self.base.as_deref()).await {
+            return Ok(None); // the base has followed the writes of another host
         }
         open.is_sealed = true;
         if missing > 0 {
@@ -427,10 +424,15 @@ impl FileContent {
     }
 }
 
-/// Returns true if stored content is certain to be only preallocated.
-async fn is_hole(content: Option<&FileReader>) -> bool {
-    match content {
-        Some(content) => matches!(content.seek(0, SeekTarget::Data).await, Ok(None)),
+fn kept_bytes(file: &OpenFile) -> u64 {
+    let base = file.base_size();
+    file.unsaved().map_or(base, |new| new.kept_bytes(base))
+}
+
+/// Returns true if the base is certain to add no data: it is empty, cut off or only preallocated.
+async fn has_blank_base(file: &OpenFile, base: Option<&FileReader>) -> bool {
+    match base.filter(|_| kept_bytes(file) > 0) {
+        Some(base) => matches!(base.seek(0, SeekTarget::Data).await, Ok(None)),
         None => true,
     }
 }

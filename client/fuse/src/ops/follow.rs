@@ -120,8 +120,7 @@ impl FileSystem {
     ) -> bool {
         let content = reader.content();
         let continues = self.continues(&file.attributes, &current);
-        // A stream is all of the content, whatever the base has.
-        if !continues || file.content.is_streaming() || !file.core.follow_content(content) {
+        if !continues || !file.core.follow_content(content) {
             return false;
         }
         let earlier = file.content.base.replace(reader);
