@@ -268,7 +268,8 @@ impl FileSystem {
         let (current, keep) = match step {
             FileStep::Append(range, _) => {
                 let bytes = file.content.read(&file.core, range.clone()).await?;
-                return Ok(self.append_once(target, range.start, &bytes).await?);
+                let base = base.map(|base| base.content());
+                return Ok(self.append_once(target, base, &bytes).await?);
             }
             FileStep::Extend(range) => {
                 let bytes = file.content.read(&file.core, range.clone()).await?;
@@ -314,13 +315,13 @@ impl FileSystem {
         Ok(writer.replace_content(target, old).await?)
     }
 
-    /// If the shard may have forgotten its reply, the file's content after `start` tells whether
+    /// If the shard may have forgotten its reply, the file's content after `base` tells whether
     /// the bytes have arrived. Calls on the file fail until the cluster answers that. Bytes that
     /// are there may be those of another host, so the mount neither repeats nor acknowledges them.
     async fn append_once(
         &self,
         target: CommitTarget<'_>,
-        start: u64,
+        base: Option<ContentStamp>,
         bytes: &[u8],
     ) -> Result<Attributes, ClientError> {
         let is_unanswered = |error: &ClientError| {
@@ -340,7 +341,7 @@ impl FileSystem {
             decided => return decided,
         };
         loop {
-            let found = match self.client.has_appended(target.file, start, bytes).await {
+            let found = match self.find_append(target.file, base, bytes).await {
                 Ok(true) => {
                     tracing::warn!(file = %target.file, "the outcome of an append stays unknown");
                     for node in self.files.nodes_of(target.file) {
@@ -357,6 +358,23 @@ impl FileSystem {
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
+    }
+
+    /// Returns true if the file has these bytes where an append after `base` can have put them. In
+    /// another version that is anywhere, because a truncation may have come first.
+    async fn find_append(
+        &self,
+        file: InodeId,
+        base: Option<ContentStamp>,
+        bytes: &[u8],
+    ) -> Result<bool, ClientError> {
+        if let Some(base) = base {
+            let is_found = self.client.has_appended(file, base.size, bytes).await?;
+            if is_found || self.client.stat(file).await?.version == base.version {
+                return Ok(is_found);
+            }
+        }
+        self.client.has_appended(file, 0, bytes).await
     }
 
     async fn save_draft(
