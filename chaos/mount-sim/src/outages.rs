@@ -32,6 +32,19 @@ pub async fn run_programs() {
         connected.release();
     }
 
+    // The far host cannot tell whether its `x` was in the content that the near one has replaced.
+    let cut = demand("open", far.open(1, place("x"), flags).await);
+    demand("write", cut.write(1, 0, b"x".into()).await);
+    far.link.cut_off(OUTAGE_MS);
+    let connected = demand("open", near.open(2, place("x"), O_WRONLY | O_TRUNC).await);
+    demand("write", connected.write(2, 0, b"new".into()).await);
+    demand("close", connected.flush(2, ProcessFacts::default()).await);
+    connected.release();
+    sleep_ms(2 * OUTAGE_MS).await;
+    assert!(cut.sync().await.is_err());
+    assert_eq!(near.read_file(place("x")).await, Ok(Some(b"new".into())));
+    cut.release();
+
     // A hidden replacement and an edit are both unsaved when their lock expires.
     for (policy, flags, unlocks_early, is_rewritten) in [
         (EditPolicy::Append, O_TRUNC, false, false),

@@ -113,27 +113,30 @@ impl Client {
         }
     }
 
-    /// Looks for the bytes of an append whose outcome is unknown, from the offset `start` on.
-    /// Returns false if that append has not happened. Equal bytes of another writer count, too.
+    /// Returns false if an unanswered append has certainly not happened: the file has only grown
+    /// since it had the content `base`, and the added part lacks the bytes. True proves nothing.
+    /// Another writer may have appended equal bytes, or made a version that hides the outcome.
     ///
     /// # Errors
     /// Those of reading the file. A retry is safe.
-    pub async fn has_appended(
+    pub async fn may_have_appended(
         &self,
         file: InodeId,
-        mut start: u64,
+        base: ContentStamp,
         bytes: &[u8],
     ) -> Result<bool, ClientError> {
         const STEP_BYTES: usize = 4 << 20;
         // This change follows the append in the log, so the read sees its outcome.
         drop(self.take_turn(file).await?);
         let reader = self.open_content(file, None, None).await?;
-        while start < reader.size() {
+        if reader.content().version != base.version {
+            return Ok(true);
+        }
+        for start in (base.size..reader.size()).step_by(STEP_BYTES) {
             let window = reader.read_at(start, STEP_BYTES + bytes.len()).await?;
             if memchr::memmem::find(&window, bytes).is_some() {
                 return Ok(true);
             }
-            start += STEP_BYTES as u64;
         }
         Ok(false)
     }

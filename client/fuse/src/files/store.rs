@@ -268,7 +268,9 @@ impl FileSystem {
         let (current, keep) = match step {
             FileStep::Append(range, _) => {
                 let bytes = file.content.read(&file.core, range.clone()).await?;
-                let base = base.map(|base| base.content());
+                // A mount that has joined the file of another host has no base yet.
+                let version = file.attributes.version;
+                let base = base.map_or(ContentStamp { version, size: 0 }, |base| base.content());
                 return Ok(self.append_once(target, base, &bytes).await?);
             }
             FileStep::Extend(range) => {
@@ -316,12 +318,12 @@ impl FileSystem {
     }
 
     /// If the shard may have forgotten its reply, the file's content after `base` tells whether
-    /// the bytes have arrived. Calls on the file fail until the cluster answers that. Bytes that
-    /// are there may be those of another host, so the mount neither repeats nor acknowledges them.
+    /// the bytes have arrived. Calls on the file fail until the cluster answers that. If they may
+    /// have arrived, the mount neither repeats nor acknowledges them.
     async fn append_once(
         &self,
         target: CommitTarget<'_>,
-        base: Option<ContentStamp>,
+        base: ContentStamp,
         bytes: &[u8],
     ) -> Result<Attributes, ClientError> {
         let is_unanswered = |error: &ClientError| {
@@ -341,7 +343,8 @@ impl FileSystem {
             decided => return decided,
         };
         loop {
-            let found = match self.find_append(target.file, base, bytes).await {
+            let search = self.client.may_have_appended(target.file, base, bytes);
+            let found = match search.await {
                 Ok(true) => {
                     tracing::warn!(file = %target.file, "the outcome of an append stays unknown");
                     for node in self.files.nodes_of(target.file) {
@@ -358,23 +361,6 @@ impl FileSystem {
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
-    }
-
-    /// Returns true if the file has these bytes where an append after `base` can have put them. In
-    /// another version that is anywhere, because a truncation may have come first.
-    async fn find_append(
-        &self,
-        file: InodeId,
-        base: Option<ContentStamp>,
-        bytes: &[u8],
-    ) -> Result<bool, ClientError> {
-        if let Some(base) = base {
-            let is_found = self.client.has_appended(file, base.size, bytes).await?;
-            if is_found || self.client.stat(file).await?.version == base.version {
-                return Ok(is_found);
-            }
-        }
-        self.client.has_appended(file, 0, bytes).await
     }
 
     async fn save_draft(
