@@ -51,8 +51,8 @@ pub async fn fetch_versions(client: &Client, ignored: &[NodeId]) -> AdminResult<
 /// Retires the processes that are `gone`, and raises the feature level. This cannot be undone.
 ///
 /// # Errors
-/// `Rejected` if a process has an older version, or one that is gone has replicas. In a dry run,
-/// `InvalidArgument` describes the step that needs confirmation. A retry is safe.
+/// `Rejected` if a process has an older version, or one that is gone is unknown or has replicas.
+/// In a dry run, `InvalidArgument` describes the step that needs confirmation. A retry is safe.
 pub async fn finish_upgrade(
     client: &Client,
     gone: &[NodeId],
@@ -78,8 +78,14 @@ pub async fn finish_upgrade(
         )));
     }
     for &node in gone {
-        if try_retire(client, node).await? == Retirement::HasReplicas {
-            reject!("{node} still has replicas: replace it first with `eggscli meta replace`");
+        match try_retire(client, node).await? {
+            Retirement::Done => {}
+            Retirement::Unknown => {
+                reject!("the cluster has no process {node}: see `eggscli meta upgrade status`");
+            }
+            Retirement::HasReplicas => {
+                reject!("{node} still has replicas: replace it first with `eggscli meta replace`");
+            }
         }
     }
     match client.call_registry(RaiseLevel { level }).await {

@@ -203,6 +203,8 @@ impl RollingCluster {
         set_policy()?;
         let said = self.upgrade(&["finish"])?;
         ensure!(said.contains("repeat the command with --yes"), "{said}");
+        let said = self.upgrade(&["finish", "--yes", "--gone", "blocks999"])?;
+        ensure!(said.contains("has no process blocks999"), "{said}");
         let said = self.upgrade(&["finish", "--yes"])?;
         ensure!(said.contains("the upgrade is finished"), "{said}");
         // Leaders learn of the new level within a second or two, and use new formats then.
