@@ -160,7 +160,7 @@ fn history_and_undelete_cover_the_root_snapshots_and_moved_files() -> Result<()>
     done
     eggscli rm /f /d/g; exec 7> >(:); wait $!
     eggscli undelete -r / >&7; test "$(eggscli cat /f /d/g | xargs)" = '1 2'
-    eggsrun --dir $CLUSTER kill gc0; while eggscli status; do sleep 1; done
+    eggsrun --dir $CLUSTER kill gc0; soon exits 4 GC_DOWN eggscli status
     status=0; eggscli status >&7 || status=$?; test $status = 4"#;
     run_bash(&start_cluster()?, script).map(drop)
 }
