@@ -7,6 +7,7 @@ import time
 import zipfile
 from pathlib import Path
 
+from delay import DELAY_SECONDS, delay_packets, start_delay
 from hosts import run, told
 
 HOSTS = 8
@@ -23,7 +24,7 @@ class SoakSite:
     def __init__(self, hosts, release):
         self.hosts, self.servers, self.clients, self.far = hosts, hosts[:5], hosts[5:7], hosts[7]
         self.file_systems = 'xfs' if 'xfs' in Path('/proc/filesystems').read_text().split() else 'ext4', 'ext4'
-        self.is_delayed = True
+        start_delay()
         [tarball], [wheel] = release.glob('*-linux-*.tar.gz'), release.glob('*.whl')
         secret = secrets.token_hex(16)
         for host in hosts:
@@ -56,8 +57,13 @@ class SoakSite:
 
     def boot(self, host):
         host.boot()
-        netem = 'tc', 'qdisc', 'add', 'dev', f'to-{host.name}', 'root', 'netem', 'delay', '1ms'
-        self.is_delayed &= subprocess.run(netem, capture_output=True, check=False).returncode == 0
+        delay_packets(host)
+
+    def measure_round_trip(self):
+        """Returns the seconds that a client needs at least to connect to a server."""
+        seconds = float(self.clients[0].sh(f'python3 workloads.py connect {self.servers[0].address}'))
+        assert seconds >= 2 * DELAY_SECONDS, 'packets between hosts are not delayed'
+        return seconds
 
     def list_units(self, host):
         number = self.servers.index(host)

@@ -10,6 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from delay import DELAY_SECONDS
 from deployment import BUCKET, ENVIRONMENT, HOSTS, SoakSite, retry
 from hosts import PACKAGES, base, start_hosts, told
 from measures import LATENCY, TOLERANCES, Timeline
@@ -56,6 +57,7 @@ class SoakRun:
 
     def __init__(self, site, options):
         self.site, self.options, self.timeline, self.verdicts = site, options, Timeline(), {}
+        self.round_trip_seconds = site.measure_round_trip()
         first, second = site.clients
         kinds = {first: ['mount', 'database', 'python', 's3'], second: ['mount', 'database'], site.servers[0]: ['snapshots']}
         self.workers = [Worker(host, kind, options.seed, self.timeline) for host in kinds for kind in kinds[host]]
@@ -144,7 +146,7 @@ class SoakRun:
             'programs': self.site.operate('eggscli --version').split(' ', 1)[1].strip(),
             'run': f'{self.options.minutes} minutes with the seed {self.options.seed}, on {name_date()}',
             'machine': f'{name_processor()}, with {HOSTS} hosts in namespaces',
-            'delay between hosts': '1 ms each way' if self.site.is_delayed else 'none, because this kernel has no netem',
+            'delay between hosts': f'{DELAY_SECONDS * 1000:.0f} ms each way; the fastest of nine round trips took {self.round_trip_seconds * 1000:.1f} ms',
             'disks of each server': ' and '.join(self.site.file_systems),
             'operations': ', '.join(f'{name}: {len(points):,}' for name, points in sorted(self.timeline.series[LATENCY].items())),
         }

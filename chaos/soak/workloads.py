@@ -2,6 +2,7 @@
 
 `workloads.py KIND NAME SEED` prints a line of JSON for each operation. When its input ends, it prints what must be stored.
 `workloads.py check DIR` reads these expectations, and prints each difference from the tree in DIR.
+`workloads.py connect ADDRESS` prints the seconds of the fastest of several round trips to that host.
 
 Each workload has a fixed set of names, so the cluster has no reason to grow.
 """
@@ -11,6 +12,7 @@ import json
 import os
 import random
 import select
+import socket
 import sqlite3
 import subprocess
 import sys
@@ -241,7 +243,15 @@ def check_tree(top):
                 print(f'{writer} has {found} commits, not {allowed}')
 
 
+def time_connection(address):
+    began = time.monotonic()
+    with socket.create_connection((address, 22)):
+        return time.monotonic() - began
+
+
 if sys.argv[1] == 'check':
     check_tree(Path(sys.argv[2]))
+elif sys.argv[1] == 'connect':
+    print(min(time_connection(sys.argv[2]) for _ in range(9)))
 else:
     work(*sys.argv[1:])
