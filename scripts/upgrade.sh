@@ -1,40 +1,28 @@
 #!/usr/bin/env bash
-# upgrade.sh ROUNDS [REVISION]: replaces the servers of a loaded cluster, back and forth. Without a revision, the newer servers support
-# an artificial next feature level. With one, its servers are the older ones; the first time, they take as long as any first build.
+# upgrade.sh ROUNDS REVISION: replaces the servers of a loaded cluster, back and forth. The older servers are those of the revision.
+# The newer ones are those of this source, with an artificial feature level more, so that there is always an upgrade to finish.
 set -euo pipefail
 
 rounds=$1
-revision=${2:-}
-target=${CARGO_TARGET_DIR:?}
-ours=$target/upgrade/ours
-programs='eggsshuckle eggsshard eggscdc eggsblocks eggsgc eggscli eggsfuse'
+if ! commit=$(git rev-parse --verify --quiet "${2:-}^{commit}"); then
+    echo "upgrade.sh: this clone lacks ${2:-the commit of a release}: run \`git fetch --unshallow\`, or give OLD=REVISION" >&2
+    exit 2
+fi
+older=${CARGO_TARGET_DIR:?}/upgrade/$commit
+newer=$CARGO_TARGET_DIR/upgrade/next-level
 
-# Copies the servers of a build: keep FROM TO.
-keep() {
-    mkdir -p "$2"
-    for program in $programs; do cp -f "$1/$program" "$2/"; done
+# build_programs FOLDER OPTION...: shares the compiled dependencies, but leaves the programs of `make run` as they are.
+build_programs() {
+    CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR cargo build --release --locked --workspace \
+        --bin=eggs{shuckle,shard,cdc,blocks,gc,cli,fuse} --target-dir "$@"
 }
 
-keep "$target/release" "$ours"
-if [ -n "$revision" ]; then
-    commit=$(git rev-parse --verify "$revision^{commit}")
-    other=$target/upgrade/$commit
-    if [ ! -x "$other/eggscli" ]; then
-        tree=$(mktemp -d)
-        trap 'git worktree remove --force "$tree"' EXIT
-        git worktree add --detach "$tree" "$commit"
-        (cd "$tree" && CARGO_TARGET_DIR=$target/upgrade/build cargo build --release --locked --workspace --bins)
-        keep "$target/upgrade/build/release" "$other"
-    fi
-    export EGGS_OLDER_PROGRAMS=$other EGGS_NEWER_PROGRAMS=$ours
-else
-    other=$target/upgrade/next-level/release
-    # This build shares the compiled dependencies, but leaves the programs of `make run` as they are.
-    # shellcheck disable=SC2086 # a list of words
-    CARGO_BUILD_BUILD_DIR=$target cargo build --release --locked --workspace --target-dir "${other%/release}" \
-        $(printf -- '--bin %s ' $programs) --features eggs-meta-server/next-level
-    export EGGS_OLDER_PROGRAMS=$ours EGGS_NEWER_PROGRAMS=$other
-fi
+echo "the older servers are those of $(git log -1 --format='%h (%s)' "$commit")"
+mkdir -p "$older/source"
+git archive "$commit" | tar -x -C "$older/source" # the files get the time of the commit, so cargo compiles them only once
+(cd "$older/source" && scripts/rocksdb.sh && build_programs "$older")
+build_programs "$newer" --features eggs-meta-server/next-level
 
-EGGS_UPGRADE_ROUNDS=$rounds cargo nextest run --release --locked --workspace --tests --no-capture --run-ignored only \
+export EGGS_OLDER_PROGRAMS=$older/release EGGS_NEWER_PROGRAMS=$newer/release EGGS_UPGRADE_ROUNDS=$rounds
+cargo nextest run --release --locked --workspace --tests --no-capture --run-ignored only \
     -E 'test(=rolling_restart::servers_upgrade_and_downgrade_one_by_one_and_no_call_fails)'

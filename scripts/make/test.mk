@@ -109,12 +109,11 @@ chaos-bugs: tools ## plants bugs in real processes, each of which `make chaos` m
 	cargo build $(QUICK) --features eggs-harness/bugs --bin eggsbugs
 	$(BIN)/eggsbugs --seed $(SEED) $(ARGS)
 
-# Twenty times from the revision OLD to this one, and back. With an empty OLD, from this revision to one with an artificial
-# feature level. The programs stay in $(CARGO_TARGET_DIR)/upgrade.
+# Twenty times from the revision OLD to this one, and back. The programs stay in $(CARGO_TARGET_DIR)/upgrade.
 ROUNDS ?= 40
-# The last tag, if there is one.
-OLD ?= $(shell git describe --tags --match 'v[0-9]*' --abbrev=0 HEAD^ 2>/dev/null)
-upgrade-test: build
+# The subject of its commit marks the last release, because a clone may have the branch without its tags.
+OLD ?= $(shell git log -1 --format=%h --grep='^Release EggsFS [0-9]' HEAD^)
+upgrade-test: test-programs
 	@scripts/upgrade.sh $(ROUNDS) $(OLD)
 
 alerts-test: build ## breaks a cluster, and looks for the alerts in Prometheus

@@ -57,8 +57,6 @@ fn servers_restart_one_by_one_and_no_call_fails() -> Result<()> {
 fn servers_upgrade_and_downgrade_one_by_one_and_no_call_fails() -> Result<()> {
     let older = folder_in("EGGS_OLDER_PROGRAMS")?;
     let newer = folder_in("EGGS_NEWER_PROGRAMS")?;
-    let is_same = fs::read(older.join("eggsshard"))? == fs::read(newer.join("eggsshard"))?;
-    ensure!(!is_same, "both folders have the same programs");
     let rounds = std::env::var("EGGS_UPGRADE_ROUNDS").map_or(Ok(2), |text| text.parse());
     let upgraded = RollingCluster::start(&older)?;
     let mut count = 0;
@@ -188,12 +186,6 @@ impl RollingCluster {
     /// Finishes the upgrade. The older servers are refused by name after that, and do no harm.
     fn finish(&self, older: &Path, newer: &Path) -> Result<()> {
         let status: Value = serde_json::from_str(&self.upgrade(&["status", "--json"])?)?;
-        if status["next"] == "none" {
-            // Both versions have the same newest feature level.
-            let said = self.upgrade(&["finish"])?;
-            ensure!(said.contains("there is no upgrade to finish"), "{said}");
-            return Ok(());
-        }
         ensure!(status["next"] == "finish", "{status:#}");
         let set_policy = || {
             self.cluster
