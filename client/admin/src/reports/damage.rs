@@ -226,16 +226,12 @@ impl DamageReport {
         advice.into_iter().flatten().collect()
     }
 
-    /// One row for each name, the worst first.
+    /// One row for each name, the worst first. Files with the same name and damage share a row,
+    /// because all files of a directory's snapshots have the name `.snapshots`.
     fn to_table(&self) -> TextTable {
-        let mut rows = Vec::new();
+        let mut rows: BTreeMap<_, usize> = BTreeMap::new();
         for damage in &self.files {
-            let names = damage.file.show_names().into_iter();
-            rows.extend(names.map(|name| (name, damage.state, &damage.worst_extent)));
-        }
-        rows.sort_by_cached_key(|(name, _, extent)| (extent.survives_losses, name.clone()));
-        let mut table = TextTable::new("STATE|SCHEME|SURVIVES|BLOCKS|PATH");
-        for (name, state, extent) in rows {
+            let extent = &damage.worst_extent;
             let counts = [
                 (extent.damaged_blocks, "damaged"),
                 (extent.missing_blocks, "missing"),
@@ -245,8 +241,19 @@ impl DamageReport {
             let counts = counts.into_iter().filter(|(count, _)| *count > 0);
             let blocks = show_list(counts.map(|(count, kind)| format!("{count} {kind}")));
             let (scheme, spare) = (extent.scheme, extent.survives_losses);
-            let survives = spare.map(|spare| format!("{spare} of {}", scheme.parity));
-            table.add_row(&[&state, &scheme, &show_optional(survives), &blocks, &name]);
+            let survives = show_optional(spare.map(|it| format!("{it} of {}", scheme.parity)));
+            let cells = [damage.state.into(), scheme.to_string(), survives, blocks];
+            for name in damage.file.show_names() {
+                *rows.entry((spare, name, cells.clone())).or_default() += 1;
+            }
+        }
+        let mut table = TextTable::new("STATE|SCHEME|SURVIVES|BLOCKS|PATH");
+        for ((_, name, [state, scheme, survives, blocks]), files) in rows {
+            let name = match files {
+                1 => name,
+                _ => format!("{name}: {files} files"),
+            };
+            table.add_row(&[&state, &scheme, &survives, &blocks, &name]);
         }
         table
     }
@@ -474,16 +481,21 @@ mod tests {
         assert_eq!(report.verdict(), ReportVerdict::Healthy);
 
         held.stage = FileStage::Held;
-        let mut files = WorstFiles::new(2);
-        files.add_file(held);
-        let (kind, path) = (NameKind::Snapshot, "/d/.snapshots".into());
-        let report = files.into_report(&[(file(2), vec![FileName { kind, path }])].into());
+        let (mut files, mut names) = (WorstFiles::new(2), NamesByFile::new());
+        for number in [2, 3] {
+            held.file = file(number);
+            files.add_file(held.clone());
+            let (kind, path) = (NameKind::Snapshot, "/d/.snapshots".into());
+            names.insert(held.file, vec![FileName { kind, path }]);
+        }
+        let report = files.into_report(&names);
         assert_eq!(report.verdict(), ReportVerdict::Degraded);
         let text = report.to_string();
-        assert!(
-            text.contains("/d/.snapshots (held by a snapshot)"),
-            "{text}"
-        );
+        let expected = [
+            "unreadable  1+2     -         3 damaged  /d/.snapshots (held by a snapshot): 2 files",
+            "files: 2 unreadable, 0 endangered",
+        ];
+        assert_eq!(Vec::from_iter(text.lines())[1..3], expected);
         assert!(report.advice()[0].contains("snapshot delete"), "{text}");
     }
 }

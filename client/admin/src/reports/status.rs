@@ -247,7 +247,7 @@ fn show_files(statistics: &Statistics) -> String {
         return format!("files: unknown, {reason}");
     }
     let counted = format!(
-        "files: {}, directories: {}, being written: {}, bytes: {} ({} on disks)",
+        "files: {}, directories: {}, unpublished: {}, bytes: {} ({} on disks)",
         statistics.files,
         statistics.directories,
         statistics.transients,
