@@ -20,7 +20,7 @@ use super::search::BlockSearch;
 use crate::error::{AdminResult, ErrorContext as _, reject};
 use crate::format::to_strings;
 use crate::outcome::ReportVerdict;
-use crate::reports::damage::NamedFile;
+use crate::reports::named_file::NamedFile;
 use crate::requests::SHARDS_IN_FLIGHT;
 use crate::session::{AdminSession, StepProgress};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::time::Duration;
 
-use eggs_client::maintenance::{DamagedFile, FileName, NameKind};
+use eggs_client::maintenance::DamagedFile;
 use eggs_client::{Client, ClientError};
 use eggs_proto::shard::FileStage;
 use eggs_proto::{InodeId, SHARD_COUNT, Scheme, ShardId, Time};
@@ -12,10 +12,10 @@ use futures::stream::{self, StreamExt as _};
 use parking_lot::Mutex;
 use serde::Serialize;
 
+use super::named_file::{NamedFile, NamesByFile};
 use crate::error::{AdminError, AdminResult, ErrorContext as _};
 use crate::format::table::TextTable;
-use crate::format::time::show_log;
-use crate::format::{as_text, encode_path, show_list, show_optional, show_printable};
+use crate::format::{as_text, show_list, show_optional};
 use crate::outcome::ReportVerdict;
 use crate::requests::SHARDS_IN_FLIGHT;
 use crate::session::AdminSession;
@@ -25,10 +25,6 @@ const SUMMARY_FILES_MAX: usize = 5;
 const SUMMARY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of names that [`list_examples`] returns for one file.
 const EXAMPLE_NAMES_MAX: usize = 4;
-/// The kind of a name that is a directory `.snapshots`.
-const IN_SNAPSHOT: &str = "snapshot";
-
-type NamesByFile = BTreeMap<InodeId, Vec<FileName>>;
 
 /// The number of damaged files, and the worst of them.
 #[derive(Debug, Default, Serialize)]
@@ -347,81 +343,9 @@ impl Display for DamageSummary {
     }
 }
 
-/// A file with all its known paths.
-#[derive(Debug, Serialize)]
-pub(crate) struct NamedFile {
-    inode: String,
-    names: Vec<KnownPath>,
-}
-
-#[derive(Debug, Serialize)]
-struct KnownPath {
-    path: String,
-    /// Percent-encoded, and so exact even if the path is not UTF-8.
-    encoded_path: String,
-    kind: &'static str,
-    removed_ms: Option<Time>,
-}
-
-impl NamedFile {
-    fn new(file: InodeId, names: &NamesByFile) -> Self {
-        let names = names.get(&file).into_iter().flatten().map(|name| {
-            let (kind, removed_ms) = match name.kind {
-                NameKind::Current => ("current", None),
-                NameKind::Draft => ("draft", None),
-                NameKind::Old(removed) => ("old", Some(removed)),
-                NameKind::Snapshot => (IN_SNAPSHOT, None),
-            };
-            KnownPath {
-                path: String::from_utf8_lossy(&name.path).into(),
-                encoded_path: encode_path(&name.path),
-                kind,
-                removed_ms,
-            }
-        });
-        let (inode, names) = (file.to_string(), names.collect());
-        Self { inode, names }
-    }
-
-    pub(crate) fn list(files: &[InodeId], names: &NamesByFile) -> Vec<Self> {
-        files.iter().map(|file| Self::new(*file, names)).collect()
-    }
-
-    pub(crate) fn is_old_version(&self) -> bool {
-        !self.names.is_empty() && self.names.iter().all(|name| name.removed_ms.is_some())
-    }
-
-    /// Returns true if only old versions and snapshots have the file. Returns false if its names
-    /// are unknown.
-    fn has_no_current_name(&self) -> bool {
-        let is_past = |name: &KnownPath| name.removed_ms.is_some() || name.kind == IN_SNAPSHOT;
-        !self.names.is_empty() && self.names.iter().all(is_past)
-    }
-
-    pub(crate) fn is_in_snapshot(&self) -> bool {
-        self.names.iter().any(|name| name.kind == IN_SNAPSHOT)
-    }
-
-    /// Returns one text for each name, or the inode number if the file has none.
-    pub(crate) fn show_names(&self) -> Vec<String> {
-        let show_name = |name: &KnownPath| {
-            let path = show_printable(&name.path);
-            match name.removed_ms {
-                Some(removed) => format!("{path} (old version, removed {})", show_log(removed)),
-                None if name.kind == "draft" => format!("{path} (draft)"),
-                None if name.kind == IN_SNAPSHOT => format!("{path} (held by a snapshot)"),
-                None => path,
-            }
-        };
-        if self.names.is_empty() {
-            return vec![format!("inode {}", self.inode)];
-        }
-        self.names.iter().map(show_name).collect()
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use eggs_client::maintenance::{FileName, NameKind};
     use eggs_proto::InodeKind;
     use eggs_proto::damage::ExtentRisk;
 

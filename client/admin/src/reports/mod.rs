@@ -6,6 +6,7 @@ pub mod file;
 pub mod history;
 pub mod listing;
 pub mod load;
+pub(crate) mod named_file;
 pub mod policy;
 pub mod quota;
 pub mod rows;
