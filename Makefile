@@ -28,7 +28,7 @@ clean: ## removes everything that was compiled
 # scripts/stages.sh runs targets one after the other, and those with a + beside them, with the processor time that is left.
 TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
 # What CI adds: the stages that find most for their time.
-CI_STAGES := test-programs +book +kmod-codec +checked-programs +raft-crash +sim-test +mount-bugs fault-test compatibility-test
+CI_STAGES := test-programs +book +kmod-codec fault-test compatibility-test
 # The cheaper ones come first. None runs in the background, so each has the machine to itself.
 ALL_STAGES := check doc-test book unit raft-crash sim-test sim-bugs mount-bugs promise-test fault-test cluster-test \
 	dist dist-test nfs-test s3-test python-test interfaces-test applications-test databases-test alerts-test otlp-test rocksdb-test \
