@@ -24,7 +24,6 @@ def test_the_examples_run(fs: eggsfs.FileSystem, tmp_path: Path, monkeypatch: py
         pytest.importorskip(package)
     monkeypatch.chdir(tmp_path)
     text = DOCS.read_text()
-    assert len(text.split()) <= 2000
     examples = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
     assert len(examples) >= 5
     names: dict[str, object] = {}

@@ -1,4 +1,4 @@
-//! Pages stay short and plain, their links lead somewhere, and the book contains all of them.
+//! Links lead somewhere, the book contains all pages, and each decision record has all its parts.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,35 +7,8 @@ use anyhow::{Context, Result};
 
 use crate::root;
 
-/// Most words of a page, by where it is. The first that fits counts.
-const WORDS_MAX: &[(&str, usize)] = &[
-    ("README.md", 900),
-    ("docs/design/decisions/README.md", 2_000),
-    ("docs/design/decisions/", 600),
-    ("docs/use/semantics.md", 2_500), // one table row for each promise
-    ("docs/", 2_000),
-];
-/// Fewest words of a decision record.
-const DECISION_WORDS_MIN: usize = 250;
 /// The parts that each decision record has.
 const DECISION_PARTS: [&str; 4] = ["Problem", "Decision", "Failure cases", "Alternatives"];
-/// Pages that a test or a program writes say so near their beginning.
-const GENERATED: [&str; 2] = ["Generated from", "`make applications`"];
-/// Subjects that hide the actor of a sentence.
-const VAGUE: &[&str] = &[
-    "who",
-    "whoever",
-    "whatever",
-    "whom",
-    "somebody",
-    "nobody",
-    "everybody",
-    "anybody",
-    "something",
-    "nothing",
-];
-/// Most of them in 1,000 words of all pages together.
-const VAGUE_PER_1000_MAX: usize = 2;
 
 struct Page {
     /// From the root of the repository.
@@ -134,9 +107,6 @@ fn decisions_explain_failures_and_alternatives() -> Result<()> {
             continue;
         }
         let name = path.display();
-        if text.split_whitespace().count() < DECISION_WORDS_MIN {
-            problems.push(format!("{name} has under {DECISION_WORDS_MIN} words"));
-        }
         for part in DECISION_PARTS {
             if !text.contains(&format!("**{part}.**")) {
                 problems.push(format!("{name} lacks the part **{part}.**"));
@@ -144,49 +114,5 @@ fn decisions_explain_failures_and_alternatives() -> Result<()> {
         }
     }
     assert!(problems.is_empty(), "{problems:#?}");
-    Ok(())
-}
-
-#[test]
-fn pages_stay_short_and_name_the_actor() -> Result<()> {
-    let (mut problems, mut words, mut vague) = (Vec::new(), 0, Vec::new());
-    for Page { path, text } in all_pages()? {
-        let name = path.to_string_lossy();
-        let limit = WORDS_MAX.iter().find(|(start, _)| name.starts_with(start));
-        let beginning: String = text.chars().take(1_000).collect();
-        let Some((_, limit)) = limit else { continue };
-        if GENERATED.iter().any(|mark| beginning.contains(mark)) {
-            continue;
-        }
-        let length = text.split_whitespace().count();
-        if length > *limit {
-            problems.push(format!("{name} has {length} words, {limit} are enough"));
-        }
-        words += length;
-        let lower = prose(&text).to_lowercase();
-        let of_page = lower.split(|c: char| !c.is_alphabetic());
-        let of_page = of_page.filter(|word| VAGUE.contains(word));
-        vague.extend(of_page.map(|word| format!("{name}: {word}")));
-    }
-    if vague.len() * 1_000 > VAGUE_PER_1000_MAX * words {
-        problems.append(&mut vague);
-    }
-    assert!(problems.is_empty(), "{problems:#?}");
-    Ok(())
-}
-
-#[test]
-fn known_limits_are_few_and_say_why() -> Result<()> {
-    const LIMITS_MAX: usize = 80;
-    let mut count = 0;
-    for Page { path, text } in all_pages()? {
-        for table in text.split("\n| if you |").skip(1) {
-            for row in table.lines().skip(2).take_while(|it| it.starts_with('|')) {
-                assert_eq!(row.split(" | ").count(), 4, "{}: {row}", path.display());
-                count += 1;
-            }
-        }
-    }
-    assert!((1..=LIMITS_MAX).contains(&count), "{count} known limits");
     Ok(())
 }

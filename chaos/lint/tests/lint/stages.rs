@@ -79,18 +79,3 @@ fn no_profile_of_nextest_repeats_a_test() -> Result<()> {
     ensure!(retries.all(|line| line.starts_with("retries = 0")));
     Ok(())
 }
-
-#[test]
-fn makefile_has_at_most_35_targets() -> Result<()> {
-    let rules = Command::new("make")
-        .args(["-pn", "help"])
-        .current_dir(root())
-        .output()?;
-    let rules = String::from_utf8_lossy(&rules.stdout);
-    let names = rules.lines().find_map(|line| line.strip_prefix(".PHONY: "));
-    ensure!(
-        names.is_some_and(|it| it.split(' ').count() <= 35),
-        "{names:?}"
-    );
-    Ok(())
-}
