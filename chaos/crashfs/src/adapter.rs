@@ -5,12 +5,11 @@ use std::io;
 use std::time::{Duration, SystemTime};
 
 use fuser::{
-    BsdFileFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
-    KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow,
-    WriteFlags,
+    FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
+    KernelConfig, LockOwner, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate,
+    ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request,
+    SecurityContext, SetAttr, WriteFlags,
 };
-use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
 use crate::mounted::{CrashState, SharedState, lock};
@@ -129,22 +128,12 @@ impl Filesystem for FuseAdapter {
         &self,
         _req: &Request,
         ino: INodeNo,
-        _mode: Option<u32>,
-        _uid: Option<u32>,
-        _gid: Option<u32>,
-        size: Option<u64>,
-        _atime: Option<TimeOrNow>,
-        _mtime: Option<TimeOrNow>,
-        _ctime: Option<SystemTime>,
+        changes: SetAttr,
         _fh: Option<FileHandle>,
-        _crtime: Option<SystemTime>,
-        _chgtime: Option<SystemTime>,
-        _bkuptime: Option<SystemTime>,
-        _flags: Option<BsdFileFlags>,
         _kill_suid_gid: bool,
         reply: ReplyAttr,
     ) {
-        let outcome = match size {
+        let outcome = match changes.size {
             Some(len) => self.change(|tree| {
                 tree.content_mut(ino.0)?.set_len(len)?;
                 tree.facts(ino.0)
@@ -162,9 +151,10 @@ impl Filesystem for FuseAdapter {
         _req: &Request,
         parent: INodeNo,
         name: &OsStr,
-        _mode: u32,
-        _umask: u32,
+        _mode: Mode,
+        _umask: Mode,
         _owner: Owner,
+        _labels: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let made = self.change(|tree| tree.create(place(parent, name), NodeKind::Directory));
@@ -204,11 +194,12 @@ impl Filesystem for FuseAdapter {
         _req: &Request,
         parent: INodeNo,
         name: &OsStr,
-        _mode: u32,
-        _umask: u32,
-        _flags: i32,
+        _mode: Mode,
+        _umask: Mode,
+        _flags: OpenFlags,
         _kill_suid_gid: bool,
         _owner: Owner,
+        _labels: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         match self.change(|tree| tree.create(place(parent, name), NodeKind::File)) {
@@ -266,12 +257,16 @@ impl Filesystem for FuseAdapter {
         _fh: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
-        let outcome = match FallocateFlags::from_bits_retain(mode as u32) {
-            FallocateFlags::KEEP_SIZE => Ok(()), // space is not counted
-            flags if flags == FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE => {
+        let outcome = match mode {
+            FallocateFlags::FALLOC_FL_KEEP_SIZE => Ok(()), // space is not counted
+            flags
+                if flags
+                    == FallocateFlags::FALLOC_FL_PUNCH_HOLE
+                        | FallocateFlags::FALLOC_FL_KEEP_SIZE =>
+            {
                 self.change(|tree| tree.content_mut(ino.0)?.punch_hole(offset, length))
             }
             flags if flags.is_empty() => {

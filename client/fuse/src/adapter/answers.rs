@@ -170,9 +170,6 @@ pub(crate) fn hidden_file_ttl(fs: &FileSystem, place: &EntryName) -> Duration {
 
 /// Adds an entry to a listing, as the answer to a lookup if leases cover it. Returns false if the
 /// reply is full.
-///
-/// `fuser` 0.21 cannot leave the attributes out without also zeroing `d_ino`. So the other entries
-/// get an impossible size, for which Linux lists the name and forgets the node.
 pub(crate) fn add_entry(
     fs: &FileSystem,
     reply: &mut ReplyDirectoryPlus,
@@ -180,43 +177,21 @@ pub(crate) fn add_entry(
     entry: ListedEntry<'_>,
 ) -> bool {
     let (inode, ino) = (entry.inode, fs.shown_number(entry.inode));
-    let place = Name::new(entry.name)
-        .ok()
-        .map(|name| EntryName { dir, name });
-    let seen = place
-        .as_ref()
-        .and_then(|place| fs.leased_entry(place, inode));
-    let (shown, kept) = match (&seen, &place) {
-        (Some(seen), Some(place)) => {
-            let name = cache_ttl(fs.client.name_ttl(dir, &place.name, Some(inode)));
-            (
-                show_attributes(fs, ino, &seen.attributes),
-                name.min(attributes_ttl(fs, seen)),
-            )
-        }
-        (_, _) => (
-            FileAttr {
-                ino,
-                kind: file_type(inode.kind(), entry.mode),
-                size: u64::MAX,
-                ..MISSING
-            },
-            Duration::ZERO,
-        ),
+    let name = OsStr::from_bytes(entry.name);
+    let leased = Name::new(entry.name).ok().and_then(|name| {
+        let place = EntryName { dir, name };
+        Some((fs.leased_entry(&place, inode)?, place))
+    });
+    let Some((seen, place)) = leased else {
+        let kind = file_type(inode.kind(), entry.mode);
+        return !reply.add_without_attr(ino, entry.next, kind, name);
     };
-    let fits = !reply.add(
-        ino,
-        entry.next,
-        OsStr::from_bytes(entry.name),
-        &kept,
-        &shown,
-        GENERATION,
-    );
-    // The kernel counts a reference for each name but `.` and `..`.
-    match (place.filter(|_| fits), seen) {
-        (Some(place), Some(seen)) => fs.names.lock().record_lookup(place, &seen),
-        (Some(_), None) => fs.names.lock().add_reference(ino),
-        (None, _) => {}
+    let name_time_out = cache_ttl(fs.client.name_ttl(dir, &place.name, Some(inode)));
+    let kept = name_time_out.min(attributes_ttl(fs, &seen));
+    let shown = show_attributes(fs, ino, &seen.attributes);
+    let fits = !reply.add(entry.next, name, &kept, &shown, GENERATION);
+    if fits {
+        fs.names.lock().record_lookup(place, &seen);
     }
     fits
 }

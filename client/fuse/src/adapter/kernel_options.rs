@@ -15,6 +15,17 @@ const BACKGROUND_MAX: u16 = 4096;
 /// Beyond this many the kernel holds readahead back.
 const CONGESTION: u16 = 64;
 
+/// The capabilities that the mount keeps of those that `fuser` asks for by itself. It does without
+/// these two:
+///
+/// - With `FUSE_ASYNC_DIO`, the kernel sends all parts of a large direct write at once. Their tasks
+///   could pass each other, and with `O_APPEND` the file would get the parts in that order.
+/// - `FUSE_SETXATTR_EXT` changes the layout of a request. Daemons of different versions serve one
+///   mount in turn, and version 0.3.0 knows only the old layout.
+const KEPT_DEFAULTS: InitFlags = InitFlags::FUSE_ASYNC_READ
+    .union(InitFlags::FUSE_BIG_WRITES)
+    .union(InitFlags::FUSE_MAX_PAGES);
+
 /// Answers the kernel's FUSE_INIT, and notes what it offers. Each daemon then reads a copy of it.
 pub(crate) struct KernelHandshake {
     pub(crate) fs: Arc<FileSystem>,
@@ -37,6 +48,7 @@ impl Filesystem for KernelHandshake {
 
 /// Asks the kernel for all capabilities that the mount uses. Returns those that it lacks.
 pub(super) fn negotiate_capabilities(config: &mut KernelConfig, fs: &FileSystem) -> InitFlags {
+    config.remove_capabilities(KEPT_DEFAULTS.complement());
     let wanted = [
         InitFlags::FUSE_ATOMIC_O_TRUNC,
         InitFlags::FUSE_PARALLEL_DIROPS,

@@ -4,12 +4,12 @@ use std::ops::RangeInclusive;
 
 use eggs_open_file::{HeldLock, LockRequest};
 use eggs_proto::shard::{LockKind, LockRange, LockSpace};
-use fuser::{FileHandle, LockOwner, ReplyEmpty, ReplyLock, Request};
+use fuser::{FileHandle, LockOwner, LockType, ReplyEmpty, ReplyLock, Request};
 
 use super::FuseAdapter;
 use super::answers::answer_empty;
 use super::tasks::RequestSubject;
-use crate::kernel::errno::{Errno, FsResult};
+use crate::kernel::errno::Errno;
 use crate::mount::metrics::MountOperation as Op;
 use crate::takeover::LockWaiter;
 
@@ -34,22 +34,19 @@ pub(super) const fn lock_of(
     }
 }
 
-/// Reads the `l_type` of a request for a lock.
-fn lock_request(mut lock: HeldLock, kind: i32) -> FsResult<LockRequest> {
+const fn lock_request(mut lock: HeldLock, kind: LockType) -> LockRequest {
     lock.range.kind = match kind {
-        libc::F_RDLCK => LockKind::Shared,
-        libc::F_WRLCK => LockKind::Exclusive,
-        libc::F_UNLCK => return Ok(LockRequest::End(lock.owner, lock.range)),
-        _ => return Err(Errno::INVAL),
+        LockType::Read => LockKind::Shared,
+        LockType::Write => LockKind::Exclusive,
+        LockType::Unlock => return LockRequest::End(lock.owner, lock.range),
     };
-    Ok(LockRequest::Take(lock))
+    LockRequest::Take(lock)
 }
 
-/// The `l_type` of a lock.
-pub(crate) const fn lock_type(kind: LockKind) -> i32 {
+const fn lock_type(kind: LockKind) -> LockType {
     match kind {
-        LockKind::Shared => libc::F_RDLCK,
-        LockKind::Exclusive => libc::F_WRLCK,
+        LockKind::Shared => LockType::Read,
+        LockKind::Exclusive => LockType::Write,
     }
 }
 
@@ -59,7 +56,7 @@ impl FuseAdapter {
         &self,
         req: &Request,
         lock: HeldLock,
-        kind: i32,
+        kind: LockType,
         waits: bool,
         reply: ReplyEmpty,
     ) {
@@ -67,9 +64,8 @@ impl FuseAdapter {
         let signal = waits.then(|| self.interrupts.watch_request(req.request_id(), None));
         let (wanted, request) = (lock_request(lock, kind), req.request_id().0);
         self.serve(Op::Lock, req, file, |fs, _| async move {
-            let set = async { fs.set_lock(lock.handle, wanted?, signal).await };
-            match (set.await, wanted) {
-                (Err(Errno::HANDED_OVER), Ok(LockRequest::Take(lock))) => {
+            match (fs.set_lock(lock.handle, wanted, signal).await, wanted) {
+                (Err(Errno::HANDED_OVER), LockRequest::Take(lock)) => {
                     fs.pause.waiters.lock().push(LockWaiter { request, lock });
                     std::mem::forget(reply); // dropping it would answer
                 }
@@ -79,15 +75,21 @@ impl FuseAdapter {
     }
 
     /// Finds a lock that is in the way.
-    pub(super) fn test_lock(&self, req: &Request, lock: HeldLock, kind: i32, reply: ReplyLock) {
+    pub(super) fn test_lock(
+        &self,
+        req: &Request,
+        lock: HeldLock,
+        kind: LockType,
+        reply: ReplyLock,
+    ) {
         let file = RequestSubject::File(FileHandle(lock.handle));
-        let Ok(LockRequest::Take(wanted)) = lock_request(lock, kind) else {
+        let LockRequest::Take(wanted) = lock_request(lock, kind) else {
             return reply.error(Errno::INVAL.into());
         };
         self.serve(Op::Lock, req, file, |fs, _| {
             self.interrupts.until_killed(req, async move {
                 let Some(held) = take!(fs.test_lock(&wanted).await, reply) else {
-                    return reply.locked(0, 0, libc::F_UNLCK, 0);
+                    return reply.locked(0, 0, LockType::Unlock, 0);
                 };
                 let (first, last) = (held.range.first, held.range.last.min(i64::MAX as u64));
                 reply.locked(first, last, lock_type(held.range.kind), held.process);

@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use answers::{
     STATFS_BYTES, add_entry, answer_attributes, answer_created, answer_empty, answer_lookup,
@@ -15,18 +15,19 @@ use bytes::Bytes;
 use eggs_client::{CacheRequest, RenameEntry, SeekTarget};
 use eggs_open_file::TableOwner;
 use eggs_proto::shard::{LockSpace, Replace};
-use eggs_proto::{AclKind, AttributeChange, PosixAcl, SpecialKind, Xattr};
+use eggs_proto::{AclKind, AttributeChange, PosixAcl, Xattr};
 use fuser::{
-    BsdFileFlags, CopyFileRangeFlags, FileHandle, Filesystem, FopenFlags, INodeNo, IoctlFlags,
-    KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek,
-    ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
+    CopyFileRangeFlags, FallocateFlags, FileHandle, FileType, Filesystem, FopenFlags, INodeNo,
+    IoctlFlags, KernelConfig, LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr,
+    ReplyCopyFileRange, ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty,
+    ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr,
+    Request, RequestId, SecurityContext, SetAttr, Whence, WriteFlags, XattrFlags,
 };
 use tokio::runtime::Handle;
 use tokio_util::task::TaskTracker;
 
 use crate::file_system::FileSystem;
-use crate::kernel::attr::{file_type, new_time, to_inode};
+use crate::kernel::attr::{file_type, new_time, special_bits, to_inode};
 use crate::kernel::errno::Errno;
 use crate::kernel::interrupts::RequestInterrupts;
 use crate::kernel::link::QUEUE_MARKER;
@@ -39,12 +40,9 @@ use tasks::RequestSubject::{File, Nodes};
 use tasks::RequestTimer;
 
 pub(crate) use kernel_options::KernelHandshake;
-pub(crate) use locks::lock_type;
 
 /// Writes up to this size go into memory in the thread that reads requests, in bytes.
 const AT_ONCE_BYTES_MAX: usize = 64 << 10;
-/// Most bytes of one `copy_file_range`: whole pages that fit into the answer.
-const COPY_BYTES_MAX: u32 = u32::MAX / STATFS_BYTES * STATFS_BYTES;
 
 /// Takes the value or answers the error.
 macro_rules! take {
@@ -126,32 +124,22 @@ impl Filesystem for FuseAdapter {
         &self,
         req: &Request,
         ino: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        atime: Option<TimeOrNow>,
-        mtime: Option<TimeOrNow>,
-        _ctime: Option<SystemTime>,
+        changes: SetAttr,
         fh: Option<FileHandle>,
-        _crtime: Option<SystemTime>,
-        _chgtime: Option<SystemTime>,
-        _bkuptime: Option<SystemTime>,
-        _flags: Option<BsdFileFlags>,
         _kill_suid_gid: bool,
         reply: ReplyAttr,
     ) {
         let ino = self.fs.own_node(ino);
         let attributes = AttributeChange {
-            mode: mode.map(|mode| mode & eggs_proto::MODE_MASK),
-            uid,
-            gid,
-            mtime: mtime.map(new_time),
-            atime: atime.map(new_time),
+            mode: changes.mode.map(|mode| mode.bits().into()),
+            uid: changes.uid,
+            gid: changes.gid,
+            mtime: changes.mtime.map(new_time),
+            atime: changes.atime.map(new_time),
         };
         let handle = fh.map(|fh| fh.0);
         let change = SetattrRequest {
-            size,
+            size: changes.size,
             handle,
             attributes,
         };
@@ -173,22 +161,22 @@ impl Filesystem for FuseAdapter {
         req: &Request,
         dir: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        kind: FileType,
+        mode: Mode,
+        umask: Mode,
         rdev: u32,
         _owner: Owner,
+        _labels: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let place = take!(self.fs.entry_name(dir, name), reply);
         self.serve(Op::Mknod, req, Nodes(&[dir]), |fs, who| async move {
             let number = rdev.to_string();
             let device = (number.as_bytes(), rdev.into());
-            let made = match SpecialKind::of_mode(mode) {
-                Some(_) => {
-                    fs.make_symlink(who.with_umask(umask), place, mode, device)
-                        .await
-                }
-                None => fs.make_file(who.with_umask(umask), place, mode).await,
+            let (who, mode) = (who.with_umask(umask), u32::from(mode.bits()));
+            let made = match special_bits(kind) {
+                Some(bits) => fs.make_symlink(who, place, bits | mode, device).await,
+                None => fs.make_file(who, place, mode).await,
             };
             answer_made(&fs, reply, made);
         });
@@ -199,18 +187,16 @@ impl Filesystem for FuseAdapter {
         req: &Request,
         dir: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        mode: Mode,
+        umask: Mode,
         _owner: Owner,
+        _labels: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let place = take!(self.fs.entry_name(dir, name), reply);
         self.serve(Op::Mkdir, req, Nodes(&[dir]), |fs, who| async move {
-            let made = take!(
-                fs.make_directory(who.with_umask(umask), place.clone(), mode)
-                    .await,
-                reply
-            );
+            let made = fs.make_directory(who.with_umask(umask), place.clone(), mode.bits().into());
+            let made = take!(made.await, reply);
             answer_lookup(&fs, reply, &place, Ok(made));
         });
     }
@@ -236,6 +222,7 @@ impl Filesystem for FuseAdapter {
         link_name: &OsStr,
         target: &Path,
         _owner: Owner,
+        _labels: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let place = take!(self.fs.entry_name(dir, link_name), reply);
@@ -304,17 +291,23 @@ impl Filesystem for FuseAdapter {
         req: &Request,
         dir: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        flags: i32,
+        mode: Mode,
+        umask: Mode,
+        flags: OpenFlags,
         _kill_suid_gid: bool,
         _owner: Owner,
+        _labels: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let place = take!(self.fs.entry_name(dir, name), reply);
         self.serve(Op::Create, req, Nodes(&[]), |fs, who| async move {
             let created = fs
-                .create(who.with_umask(umask), place.clone(), mode, flags)
+                .create(
+                    who.with_umask(umask),
+                    place.clone(),
+                    mode.bits().into(),
+                    flags.0,
+                )
                 .await;
             answer_created(reply, created, hidden_file_ttl(&fs, &place));
         });
@@ -324,18 +317,19 @@ impl Filesystem for FuseAdapter {
         &self,
         req: &Request,
         dir: INodeNo,
-        mode: u32,
-        umask: u32,
-        flags: i32,
+        mode: Mode,
+        umask: Mode,
+        flags: OpenFlags,
         _kill_suid_gid: bool,
         _owner: Owner,
+        _labels: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let dir = take!(to_inode(self.fs.own_node(dir)), reply);
         self.serve(Op::Create, req, Nodes(&[]), |fs, who| async move {
             answer_created(
                 reply,
-                fs.create_unnamed(who.with_umask(umask), dir, mode, flags)
+                fs.create_unnamed(who.with_umask(umask), dir, mode.bits().into(), flags.0)
                     .await,
                 Duration::ZERO,
             );
@@ -428,13 +422,13 @@ impl Filesystem for FuseAdapter {
         _ino: INodeNo,
         fh: FileHandle,
         owner: LockOwner,
-        typ: i32,
+        kind: LockType,
         pid: u32,
         sleep: bool,
         reply: ReplyEmpty,
     ) {
         let lock = lock_of(LockSpace::Flock, fh, owner, pid, 0..=u64::MAX);
-        self.set_lock(req, lock, typ, sleep, reply);
+        self.set_lock(req, lock, kind, sleep, reply);
     }
 
     fn getlk(
@@ -445,12 +439,11 @@ impl Filesystem for FuseAdapter {
         owner: LockOwner,
         start: u64,
         end: u64,
-        typ: i32,
-        pid: u32,
+        kind: LockType,
         reply: ReplyLock,
     ) {
-        let lock = lock_of(LockSpace::Record, fh, owner, pid, start..=end);
-        self.test_lock(req, lock, typ, reply);
+        let lock = lock_of(LockSpace::Record, fh, owner, 0, start..=end);
+        self.test_lock(req, lock, kind, reply);
     }
 
     fn setlk(
@@ -461,13 +454,13 @@ impl Filesystem for FuseAdapter {
         owner: LockOwner,
         start: u64,
         end: u64,
-        typ: i32,
+        kind: LockType,
         pid: u32,
         sleep: bool,
         reply: ReplyEmpty,
     ) {
         let lock = lock_of(LockSpace::Record, fh, owner, pid, start..=end);
-        self.set_lock(req, lock, typ, sleep, reply);
+        self.set_lock(req, lock, kind, sleep, reply);
     }
 
     fn fsync(
@@ -571,8 +564,9 @@ impl Filesystem for FuseAdapter {
         ino: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: XattrFlags,
         _position: u32,
+        _kill_sgid: bool,
         reply: ReplyEmpty,
     ) {
         let ino = self.fs.own_node(ino);
@@ -583,7 +577,7 @@ impl Filesystem for FuseAdapter {
             });
         }
         let name = take!(xattrs::writable_name(name.as_bytes()), reply);
-        let mode = take!(xattrs::parse_mode(flags), reply);
+        let mode = take!(xattrs::parse_mode(flags.bits()), reply);
         let value = value.to_vec();
         self.serve(Op::Setxattr, req, Nodes(&[ino]), |fs, _| async move {
             let xattr = Xattr { name, value };
@@ -637,12 +631,12 @@ impl Filesystem for FuseAdapter {
         fh: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         let end = offset.saturating_add(length);
         self.serve(Op::Fallocate, req, File(fh), |fs, who| async move {
-            answer_empty(reply, fs.allocate(who, fh.0, end, mode).await);
+            answer_empty(reply, fs.allocate(who, fh.0, end, mode.bits()).await);
         });
     }
 
@@ -657,18 +651,18 @@ impl Filesystem for FuseAdapter {
         offset_out: u64,
         len: u64,
         _flags: CopyFileRangeFlags,
-        reply: ReplyWrite,
+        reply: ReplyCopyFileRange,
     ) {
         let copy = CopyRequest {
             source: fh_in.0,
             source_offset: offset_in,
             target: fh_out.0,
             target_offset: offset_out,
-            len: len.min(COPY_BYTES_MAX.into()),
+            len,
         };
         self.serve(Op::CopyFileRange, req, File(fh_in), |fs, who| async move {
             let copied = take!(fs.copy_range(who, copy).await, reply);
-            reply.written(copied as u32); // as limited above
+            reply.copied(copied);
         });
     }
 
@@ -677,22 +671,17 @@ impl Filesystem for FuseAdapter {
         req: &Request,
         _ino: INodeNo,
         fh: FileHandle,
-        offset: i64,
-        whence: i32,
+        offset: u64,
+        whence: Whence,
         reply: ReplyLseek,
     ) {
         let sought = match whence {
-            libc::SEEK_DATA => SeekTarget::Data,
-            libc::SEEK_HOLE => SeekTarget::Hole,
-            _ => return reply.error(Errno::INVAL.into()),
-        };
-        let Ok(offset) = u64::try_from(offset) else {
-            return reply.error(Errno::NXIO.into());
+            Whence::Data => SeekTarget::Data,
+            Whence::Hole => SeekTarget::Hole,
         };
         self.serve(Op::Lseek, req, File(fh), |fs, _| async move {
             let found = take!(fs.seek(fh.0, offset, sought).await, reply);
-            // A file has at most `FILE_BYTES_MAX` bytes.
-            reply.offset(found as i64);
+            reply.offset(found);
         });
     }
 

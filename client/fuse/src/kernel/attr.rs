@@ -75,6 +75,17 @@ pub const fn file_type(kind: InodeKind, mode: u32) -> FileType {
     }
 }
 
+/// The bits of a mode that tell the kind of a special file. `None` for all other files.
+pub(crate) const fn special_bits(kind: FileType) -> Option<u32> {
+    match kind {
+        FileType::NamedPipe => Some(libc::S_IFIFO),
+        FileType::Socket => Some(libc::S_IFSOCK),
+        FileType::CharDevice => Some(libc::S_IFCHR),
+        FileType::BlockDevice => Some(libc::S_IFBLK),
+        FileType::RegularFile | FileType::Directory | FileType::Symlink => None,
+    }
+}
+
 pub fn file_attr(ino: INodeNo, attributes: &Attributes) -> FileAttr {
     let kind = attributes.inode.kind();
     let (size, device) = match SpecialKind::of_mode(attributes.mode) {

@@ -4,6 +4,7 @@
 //! directory, and another host may take that name first. The program then writes that host's file.
 
 use eggs_proto::Ownership;
+use fuser::Mode;
 use serde::{Deserialize, Serialize};
 
 use crate::kernel::process;
@@ -28,7 +29,8 @@ pub struct Caller {
 }
 
 impl Caller {
-    pub(crate) const fn with_umask(self, umask: u32) -> Self {
+    pub(crate) fn with_umask(self, umask: Mode) -> Self {
+        let umask = umask.bits().into();
         Self { umask, ..self }
     }
 

@@ -1,4 +1,4 @@
-//! A descriptor of `/dev/fuse`, and the few messages that `fuser` 0.21 cannot send. See fuse(4).
+//! A descriptor of `/dev/fuse`, for the messages that go around the session of `fuser`. See fuse(4).
 
 #![allow(unsafe_code)]
 
@@ -13,7 +13,6 @@ use rustix::ioctl::{Opcode, Setter, ioctl, opcode};
 pub(crate) const DEVICE: &str = "/dev/fuse";
 const FUSE_DEV_IOC_CLONE: Opcode = opcode::read::<u32>(229, 0);
 const FUSE_NOTIFY_INVAL_INODE: u32 = 2;
-const FUSE_NOTIFY_RESEND: u32 = 7;
 
 /// One end of a connection to the kernel. The connection lasts until its last end is closed.
 ///
@@ -50,24 +49,16 @@ impl FuseDevice {
     pub(crate) fn send(&self, message: &[u8]) -> io::Result<()> {
         Ok(rustix::io::write(&self.0, message).map(drop)?)
     }
-
-    /// Makes the kernel queue all unanswered requests again, from Linux 6.9 on.
-    pub(crate) fn request_resend(&self) -> io::Result<()> {
-        self.send(&notification(FUSE_NOTIFY_RESEND, &[]))
-    }
 }
 
 /// The notification that drops the attributes of a node, and with an offset of 0 or more its pages.
 pub(crate) fn invalidation(node: INodeNo, offset: i64, len: i64) -> Vec<u8> {
+    // `fuse_out_header` with the length of the message, then `fuse_notify_inval_inode_out`.
+    let header = [40, FUSE_NOTIFY_INVAL_INODE, 0, 0].map(u32::to_ne_bytes);
     let body = [
         node.0.to_ne_bytes(),
         offset.to_ne_bytes(),
         len.to_ne_bytes(),
     ];
-    notification(FUSE_NOTIFY_INVAL_INODE, body.as_flattened())
-}
-
-fn notification(code: u32, body: &[u8]) -> Vec<u8> {
-    let len = 16 + body.len() as u32;
-    [&len.to_ne_bytes()[..], &code.to_ne_bytes(), &[0; 8], body].concat()
+    [header.as_flattened(), body.as_flattened()].concat()
 }

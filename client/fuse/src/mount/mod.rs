@@ -24,7 +24,8 @@ use crate::kernel::device::{DEVICE, FuseDevice, open_device};
 use crate::kernel::link::KernelLink;
 use crate::mount::point::{mounted_at, prepare_mount_point, raise_read_ahead, remove_mount};
 use crate::takeover::{
-    DescriptorStore, KernelOffer, LedgerRecord, LockWaiter, MountHeader, StateFile, serve_device,
+    DescriptorStore, KernelOffer, LedgerRecord, MountHeader, StateFile, UnansweredRequests,
+    serve_device,
 };
 
 pub struct MountPlan {
@@ -81,7 +82,7 @@ async fn start_session(fs: Arc<FileSystem>, plan: &MountPlan) -> anyhow::Result<
     let device = FuseDevice(session.as_fd().try_clone_to_owned()?);
     let offer = offer.get().copied().unwrap_or_default();
     fs.set_kernel(KernelLink::new(&device, &point)?);
-    let mut mount = Mount::serve(fs.clone(), plan, &device, offer, &[])?;
+    let mut mount = Mount::serve(fs.clone(), plan, &device, offer, UnansweredRequests::NONE)?;
     tokio::fs::metadata(&point).await?; // the mount answers
     mount.device = mounted_at(&point).unwrap_or_default();
     raise_read_ahead(&mount.device);
@@ -107,7 +108,7 @@ fn mount_config(fs: &FileSystem, plan: &MountPlan) -> Config {
     let mut config = Config::default();
     config.mount_options = vec![
         MountOption::FSName("eggsfs".to_owned()),
-        MountOption::CUSTOM("subtype=eggsfs".to_owned()),
+        MountOption::Subtype("eggsfs".to_owned()),
         MountOption::DefaultPermissions,
         MountOption::NoAtime,
     ];
@@ -126,13 +127,13 @@ impl Mount {
         plan: &MountPlan,
         device: &FuseDevice,
         offer: KernelOffer,
-        waiters: &[LockWaiter],
+        unanswered: UnansweredRequests,
     ) -> io::Result<Self> {
         let tasks = TaskTracker::new();
         let adapter = FuseAdapter::new(fs.clone(), Handle::current(), tasks.clone());
         let config = mount_config(&fs, plan);
         Ok(Self {
-            ended: serve_device(adapter, config, device, offer, waiters)?,
+            ended: serve_device(adapter, config, device, offer, unanswered)?,
             fs,
             point: plan.point.clone(),
             device: String::new(),

@@ -9,7 +9,7 @@ use eggs_client::Client;
 use fuser::InitFlags;
 
 use super::records::LedgerRecord;
-use super::{DescriptorStore, Ledger, MountHeader, StateFile};
+use super::{DescriptorStore, Ledger, MountHeader, StateFile, UnansweredRequests};
 use crate::file_system::{FileSystem, MountSettings};
 use crate::kernel::device::FuseDevice;
 use crate::kernel::link::KernelLink;
@@ -129,33 +129,35 @@ impl EarlierMount {
     ) -> io::Result<Mount> {
         let fs = FileSystem::new(client, self.header.root, settings, self.ledger.clone());
         let state = self.state_file.load().await;
-        if let Err(reason) = state {
-            tracing::warn!(reason, "taking over after a crash of the earlier daemon");
-            self.recover_requests()?;
-        }
+        let unanswered = match &state {
+            Ok(state) => UnansweredRequests::LockWaits(state.waiters.clone()),
+            Err(reason) => {
+                tracing::warn!(reason, "taking over after a crash of the earlier daemon");
+                self.recover_requests()?
+            }
+        };
         fs.set_kernel(KernelLink::new(&self.device, &plan.point)?);
-        let waiters = state.as_ref().ok().map(|state| state.waiters.clone());
         fs.restore(state.ok(), &self.state_file).await;
         self.state_file.erase()?;
-        let (offer, waiters) = (self.header.offer, waiters.unwrap_or_default());
-        let mut mount = Mount::serve(fs.clone(), plan, &self.device, offer, &waiters)?;
+        let offer = self.header.offer;
+        let mut mount = Mount::serve(fs.clone(), plan, &self.device, offer, unanswered)?;
         (mount.store, mount.state_file) = (self.store, Some(self.state_file));
         mount.device = self.header.device;
         tokio::spawn(fs.drop_inherited_pages());
         Ok(mount)
     }
 
-    /// Gets the requests back that the dead daemon has read and not answered. An older kernel
+    /// Decides on the requests that the dead daemon has read and not answered. An older kernel
     /// cannot repeat them. There they fail with `ECONNABORTED` when their device is closed.
-    fn recover_requests(&mut self) -> io::Result<()> {
+    fn recover_requests(&mut self) -> io::Result<UnansweredRequests> {
         let offered = InitFlags::from_bits_retain(self.header.offer.capabilities);
         if offered.contains(InitFlags::FUSE_HAS_RESEND) {
-            return self.device.request_resend();
+            return Ok(UnansweredRequests::KeptByKernel);
         }
         let name = format!("{DEVICE_NAME}{}", self.header.generation);
         self.device = self.device.clone_connection()?;
         self.store.keep(&name, self.device.as_fd())?;
         (self.store).remove(|other| other.starts_with(DEVICE_NAME) && other != name);
-        Ok(())
+        Ok(UnansweredRequests::NONE)
     }
 }

@@ -27,5 +27,5 @@ pub(crate) use pause::MountPause;
 pub(crate) use records::{
     HandleRecord, HandleStanding, KernelOffer, LedgerKey, LedgerRecord, MountHeader, NodeRecord,
 };
-pub(crate) use replay::serve_device;
+pub(crate) use replay::{UnansweredRequests, serve_device};
 pub(crate) use state::{LockWaiter, StateFile};

@@ -9,13 +9,13 @@
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::{io, thread};
 
-use eggs_proto::shard::LockSpace;
-use fuser::{Config, Session};
+use eggs_proto::shard::{LockKind, LockSpace};
+use fuser::{Config, InitFlags, Session};
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType, socketpair};
 use tokio::sync::oneshot;
 
 use super::{KernelOffer, LockWaiter};
-use crate::adapter::{FuseAdapter, lock_type};
+use crate::adapter::FuseAdapter;
 use crate::kernel::device::FuseDevice;
 
 const FUSE_FORGET: u32 = 2;
@@ -25,19 +25,40 @@ const FUSE_SETLKW: u32 = 33;
 /// The number of requests that the kernel has not sent.
 const OWN_REQUEST: u64 = u64::MAX >> 2 << 1;
 
+/// The requests that an earlier daemon has read and not answered.
+pub(crate) enum UnansweredRequests {
+    /// No others than these, which wait for locks.
+    LockWaits(Vec<LockWaiter>),
+    /// The daemon has crashed, and the kernel can queue its requests again, from Linux 6.9 on.
+    KeptByKernel,
+}
+
+impl UnansweredRequests {
+    pub(crate) const NONE: Self = Self::LockWaits(Vec::new());
+}
+
 /// Serves a device in a thread of its own. The receiver tells when that thread has ended.
 pub(crate) fn serve_device(
     adapter: FuseAdapter,
     config: Config,
     device: &FuseDevice,
     offer: KernelOffer,
-    waiters: &[LockWaiter],
+    unanswered: UnansweredRequests,
 ) -> io::Result<oneshot::Receiver<io::Result<()>>> {
     let (kind, flags) = (SocketType::SEQPACKET, SocketFlags::CLOEXEC);
     let (socket, other_end) = socketpair(AddressFamily::UNIX, kind, flags, None)?;
     send_request(&socket, FUSE_INIT, OWN_REQUEST, &init_body(offer))?;
     let session = Session::from_fd(adapter, other_end, config.acl, config)?;
     forward_answers(&socket, device);
+    let waiters = match unanswered {
+        UnansweredRequests::LockWaits(waiters) => waiters,
+        UnansweredRequests::KeptByKernel => {
+            // This goes to the socket, and from there to the kernel before the session reads the
+            // device. Later, the kernel would also repeat requests that this daemon has read.
+            session.notifier().resend()?;
+            Vec::new()
+        }
+    };
     let number = session.as_fd().as_raw_fd();
     let (sender, ended) = oneshot::channel();
     thread::Builder::new()
@@ -72,8 +93,8 @@ pub(crate) fn serve_device(
     Ok(ended)
 }
 
-/// Passes answers on to the kernel. Returns true at the answer to an own request, and false when no
-/// thread uses the other end any more.
+/// Passes answers and notifications on to the kernel. Returns true at the answer to an own request,
+/// and false when no thread uses the other end any more.
 fn forward_answers(socket: &OwnedFd, device: &FuseDevice) -> bool {
     let mut answer = [0; 256];
     loop {
@@ -104,7 +125,11 @@ fn send_request(socket: &OwnedFd, opcode: u32, request: u64, body: &[u8]) -> io:
 
 /// `fuse_init_in`.
 fn init_body(offer: KernelOffer) -> Vec<u8> {
-    let (low, high) = (offer.capabilities as u32, (offer.capabilities >> 32) as u32);
+    // `fuser` reads the upper 32 bits only with `FUSE_INIT_EXT`, which it leaves out of the offer.
+    let offered = InitFlags::from_bits_retain(offer.capabilities) | InitFlags::FUSE_INIT_EXT;
+    // With this flag, `fuser` would hide the caller's ids also where the kernel sends them.
+    let bits = offered.difference(InitFlags::FUSE_ALLOW_IDMAP).bits();
+    let (low, high) = (bits as u32, (bits >> 32) as u32);
     let mut words = [0; 16];
     words[..5].copy_from_slice(&[7, offer.minor_version, 128 << 10, low, high]);
     words.map(u32::to_ne_bytes).concat()
@@ -112,7 +137,10 @@ fn init_body(offer: KernelOffer) -> Vec<u8> {
 
 /// `fuse_lk_in`.
 fn lock_body(LockWaiter { lock, .. }: &LockWaiter) -> Vec<u8> {
-    let kind = lock_type(lock.range.kind);
+    let kind = match lock.range.kind {
+        LockKind::Shared => libc::F_RDLCK,
+        LockKind::Exclusive => libc::F_WRLCK,
+    };
     let is_flock = lock.range.space == LockSpace::Flock;
     let long = [lock.handle, lock.owner, lock.range.first, lock.range.last];
     let short = [kind.cast_unsigned(), lock.process, is_flock.into(), 0];
