@@ -3,7 +3,6 @@
 use std::fmt;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 openraft::declare_raft_types!(
     /// All groups and state machines share these types.
@@ -18,15 +17,17 @@ openraft::declare_raft_types!(
 );
 
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
-pub(crate) type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
-pub(crate) type LogEntry = openraft::type_config::alias::EntryOf<TypeConfig>;
+// `VoteOf` and `EntryOf` name associated types. To another crate, our `From` for such a type would
+// seem to overlap with each of its own generic ones.
+pub(crate) type Vote = openraft::impls::Vote<openraft::type_config::alias::LeaderIdOf<TypeConfig>>;
+pub(crate) type LogEntry = openraft::type_config::alias::DefaultEntryOf<TypeConfig>;
 pub(crate) type Membership = openraft::Membership<u64, openraft::EmptyNode>;
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 
 /// A batch of commands in the log: an encoded [`eggs_machine::Entry`]. It is encoded once, and
 /// clones are cheap.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Proposal(pub(crate) Bytes);
 
 impl fmt::Debug for Proposal {
@@ -42,5 +43,5 @@ impl fmt::Display for Proposal {
 }
 
 /// The replies to one entry's commands, in order.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Replies(pub(crate) Vec<Vec<u8>>);

@@ -6,14 +6,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::LogId;
+use crate::storage::codec::StoredLogId;
 
 /// The entries that a follower asks a new leader about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HistoryClaim {
     /// The last entry that the follower knows to be committed.
-    pub(crate) committed: Option<LogId>,
-    pub(crate) last: LogId,
+    pub(crate) committed: Option<StoredLogId>,
+    pub(crate) last: StoredLogId,
 }
 
 /// What a log has at the indexes of a claim.
@@ -71,8 +71,8 @@ enum EntryMatch {
     Collides,
 }
 
-fn compare_entry(id: LogId, own: Option<EntryProof>, leader: EntryProof) -> EntryMatch {
-    let wanted = id.leader_id.term;
+fn compare_entry(id: StoredLogId, own: Option<EntryProof>, leader: EntryProof) -> EntryMatch {
+    let wanted = id.term;
     let (own_hash, own_origin) = match own {
         Some(EntryProof::Held { term, hash, origin }) if term == wanted => (hash, origin),
         Some(_) | None => (None, None),
@@ -118,7 +118,7 @@ pub(crate) fn judge_proofs(
         EntryMatch::Same => ForkVerdict::Follow,
         EntryMatch::Collides => ForkVerdict::Forked,
         // A leader has written all entries of its term.
-        EntryMatch::Lacks if own.claim.last.leader_id.term == term => ForkVerdict::Forked,
+        EntryMatch::Lacks if own.claim.last.term == term => ForkVerdict::Forked,
         // The follower may have missed that these entries were committed. That is harmless only
         // among voters that have forgotten nothing.
         EntryMatch::Lacks | EntryMatch::Unknown => match resets {
@@ -144,8 +144,8 @@ mod tests {
     /// committed entry of term 3, and a last one of term 4.
     fn verdicts(term: u64, committed: EntryProof, last: EntryProof) -> [ForkVerdict; 3] {
         let claim = HistoryClaim {
-            committed: Some(LogId::new_term_index(3, 10)),
-            last: LogId::new_term_index(4, 12),
+            committed: Some(StoredLogId { term: 3, index: 10 }),
+            last: StoredLogId { term: 4, index: 12 },
         };
         let proof = |committed, last| HistoryProof {
             claim,

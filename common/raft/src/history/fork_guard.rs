@@ -111,7 +111,10 @@ impl ForkGuard {
         if last.is_none() {
             *self.verified.lock() = Some(vote);
         }
-        Ok(last.map(|last| HistoryClaim { committed, last }))
+        Ok(last.map(|last| HistoryClaim {
+            committed: committed.map(Into::into),
+            last: last.into(),
+        }))
     }
 
     /// Judges the proof of a leader.
@@ -148,7 +151,7 @@ impl ForkGuard {
                 if lacks_committed_entry(&own, proof)
                     && *self.has_majority.lock() != Some(vote) =>
             {
-                self.log.note_committed(claim.committed);
+                self.log.note_committed(claim.committed.map(Into::into));
                 let term = vote.leader_id.term;
                 if self.refused_term.lock().replace(term) != Some(term) {
                     tracing::warn!(
@@ -160,7 +163,7 @@ impl ForkGuard {
             }
             ForkVerdict::Forked => {
                 tracing::error!(
-                    group = %eggs_proto::GroupId(replica.group), entry = claim.last.index(),
+                    group = %eggs_proto::GroupId(replica.group), entry = claim.last.index,
                     "the leader lacks acknowledged entries; this replica keeps them and stops voting: see `eggscli status`"
                 );
                 self.log.note_fork();

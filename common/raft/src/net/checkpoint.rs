@@ -17,7 +17,8 @@ use openraft::raft::SnapshotResponse;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::Instant;
 
-use super::wire::{self, CheckpointEnd, CheckpointPart, PeerRequest, PeerResponse};
+use super::consensus::CheckpointEnd;
+use super::wire::{self, CheckpointPart, PeerRequest, PeerResponse};
 use crate::storage::blocking;
 use crate::storage::log::GroupLog;
 use crate::storage::state::{Checkpoint, ChunkWriter, GroupView, Raft, Snapshot, StateDb};
@@ -93,10 +94,10 @@ pub(crate) async fn send_checkpoint(
     let part = CheckpointPart {
         transfer,
         sequence,
-        finish: Some(CheckpointEnd { vote, meta }),
+        finish: Some(CheckpointEnd::new(vote, &meta)),
     };
     match deliver_part(to, vote, part, Bytes::new()).await? {
-        PeerResponse::CheckpointDone(response) => Ok(response),
+        PeerResponse::CheckpointDone(vote) => Ok(SnapshotResponse::new(vote.into())),
         _ => Err(SendError::Refused),
     }
 }
@@ -116,6 +117,7 @@ async fn deliver_part(
             Ok(PeerResponse::Prove(claim)) => {
                 let proof = to.log.prove_as_leader(vote, claim);
                 let proof = proof.ok_or(SendError::Refused)?;
+                let vote = vote.into();
                 // The next answer to the part tells the result.
                 let _ = call_peer(
                     to,
@@ -221,7 +223,7 @@ impl CheckpointReceiver {
         };
         drop(slot);
         match tokio::time::timeout(INSTALL_POLL, installation).await {
-            Ok(Some(response)) => PeerResponse::CheckpointDone(response),
+            Ok(Some(response)) => PeerResponse::CheckpointDone(response.vote.into()),
             Ok(None) => PeerResponse::CheckpointRestart,
             Err(_) => PeerResponse::Installing,
         }
@@ -252,8 +254,8 @@ async fn install_checkpoint(
 ) -> Option<SnapshotResponse<TypeConfig>> {
     let staged = blocking::spawn_blocking(move || file.finish()).await;
     let snapshot = Snapshot {
-        meta: end.meta,
+        meta: end.meta(),
         snapshot: Checkpoint::Staged(staged.ok()?.ok()?),
     };
-    raft.install_full_snapshot(end.vote, snapshot).await.ok()
+    raft.install_full_snapshot(end.vote(), snapshot).await.ok()
 }

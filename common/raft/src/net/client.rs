@@ -23,6 +23,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::channel::PeerChannel;
 use super::checkpoint::{self, CheckpointTarget};
 use super::commit_index::{AnnouncedCommit, CommitDelay, CommitNotices, committed_end};
+use super::consensus::AppendAnswer;
 use super::wire::{PeerRequest, PeerResponse};
 use crate::node::catch_up::CatchUps;
 use crate::storage::log::GroupLog;
@@ -162,7 +163,7 @@ impl PeerClient {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.call_peer(&request, option.soft_ttl()).await? {
-            PeerResponse::Vote(response) => Ok(response),
+            PeerResponse::Vote(answer) => Ok(answer.into()),
             other => Err(self.unexpected_response(&other)),
         }
     }
@@ -186,14 +187,17 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         };
         let committed = committed_end(&rpc);
         let vote = rpc.vote;
-        let request = PeerRequest::Append(rpc).encode();
+        let request = PeerRequest::Append((&rpc).into()).encode();
         let mut asked = channel
             .call_as_leader(self.net.group, request.clone(), timeout)
             .await;
         if let Ok(PeerResponse::Prove(claim)) = asked
             && let Some(proof) = self.net.log.prove_as_leader(vote, claim)
         {
-            let proof = PeerRequest::Proof { vote, proof };
+            let proof = PeerRequest::Proof {
+                vote: vote.into(),
+                proof,
+            };
             asked = channel
                 .call_peer(self.net.group, proof.encode(), timeout)
                 .await;
@@ -204,11 +208,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             }
         }
         match asked.map_err(|error| self.unreachable(error))? {
-            PeerResponse::Append(response) => {
-                if matches!(response, AppendEntriesResponse::Success) {
+            PeerResponse::Append(answer) => {
+                if answer == AppendAnswer::Success {
                     self.announced.record_commit(committed);
                 }
-                Ok(response)
+                Ok(answer.into())
             }
             other => {
                 if matches!(other, PeerResponse::Reclaimed) {
@@ -242,7 +246,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask_vote(PeerRequest::Vote(rpc), option).await
+        self.ask_vote(PeerRequest::Vote(rpc.into()), option).await
     }
 
     async fn pre_vote(
@@ -250,7 +254,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask_vote(PeerRequest::PreVote(rpc), option).await
+        self.ask_vote(PeerRequest::PreVote(rpc.into()), option)
+            .await
     }
 
     async fn full_snapshot(
@@ -318,9 +323,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         rpc: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let request = PeerRequest::Transfer(rpc);
+        let request = PeerRequest::Transfer(rpc.into());
         match self.call_peer(&request, option.soft_ttl()).await? {
-            PeerResponse::Transfer(response) => Ok(response),
+            PeerResponse::Transfer(answer) => Ok(answer.map_err(Into::into)),
             other => Err(self.unexpected_response(&other)),
         }
     }

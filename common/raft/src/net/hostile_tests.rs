@@ -13,13 +13,12 @@ use eggs_proto::meta::StateDigest;
 use expect_test::expect_file;
 use openraft::entry::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 
+use super::consensus::{AppendAnswer, CheckpointEnd};
 use super::wire::{
-    self, CheckpointEnd, CheckpointPart, PeerRequest, PeerResponse, ProbeRequest, ProbeResponse,
-    QuiesceRequest,
+    self, CheckpointPart, PeerRequest, PeerResponse, ProbeRequest, ProbeResponse, QuiesceRequest,
 };
 use crate::history::fork::{EntryProof, HistoryClaim, HistoryProof};
 use crate::storage::codec;
@@ -117,19 +116,19 @@ fn requests() -> Vec<PeerRequest> {
         sequence: 12,
         finish,
     };
-    let end = CheckpointEnd { vote: vote(), meta };
+    let end = CheckpointEnd::new(vote(), &meta);
     let rest = QuiesceRequest {
-        vote: vote(),
-        last_log: log_id(6),
+        vote: vote().into(),
+        last_log: log_id(6).into(),
     };
     let probe = ProbeRequest {
         quiesced: vec![(3, 300), (4, 5)],
     };
     vec![
-        PeerRequest::Append(append),
-        PeerRequest::Vote(VoteRequest::new(vote(), Some(log_id(4)))),
-        PeerRequest::PreVote(VoteRequest::new(vote(), None)),
-        PeerRequest::Transfer(TransferLeaderRequest::new(vote(), 2, Some(log_id(4)))),
+        PeerRequest::Append((&append).into()),
+        PeerRequest::Vote(VoteRequest::new(vote(), Some(log_id(4))).into()),
+        PeerRequest::PreVote(VoteRequest::new(vote(), None).into()),
+        PeerRequest::Transfer(TransferLeaderRequest::new(vote(), 2, Some(log_id(4))).into()),
         PeerRequest::Checkpoint(part(None)),
         PeerRequest::Checkpoint(part(Some(end))),
         PeerRequest::ReadIndex,
@@ -141,7 +140,7 @@ fn requests() -> Vec<PeerRequest> {
             right: digest(),
         },
         PeerRequest::Proof {
-            vote: vote(),
+            vote: vote().into(),
             proof: HistoryProof {
                 claim: claim(),
                 committed: Some(EntryProof::Purged { term: 3 }),
@@ -157,8 +156,8 @@ fn requests() -> Vec<PeerRequest> {
 
 fn claim() -> HistoryClaim {
     HistoryClaim {
-        committed: Some(log_id(2)),
-        last: log_id(4),
+        committed: Some(log_id(2).into()),
+        last: log_id(4).into(),
     }
 }
 
@@ -171,14 +170,14 @@ fn digest() -> StateDigest {
 
 fn answers() -> Vec<PeerResponse> {
     vec![
-        PeerResponse::Append(AppendEntriesResponse::Success),
-        PeerResponse::Append(AppendEntriesResponse::PartialSuccess(Some(log_id(4)))),
-        PeerResponse::Append(AppendEntriesResponse::Conflict),
-        PeerResponse::Append(AppendEntriesResponse::HigherVote(vote())),
-        PeerResponse::Vote(VoteResponse::new(vote(), Some(log_id(4)), true)),
+        PeerResponse::Append(AppendAnswer::Success),
+        PeerResponse::Append(AppendAnswer::PartialSuccess(Some(log_id(4).into()))),
+        PeerResponse::Append(AppendAnswer::Conflict),
+        PeerResponse::Append(AppendAnswer::HigherVote(vote().into())),
+        PeerResponse::Vote(VoteResponse::new(vote(), Some(log_id(4)), true).into()),
         PeerResponse::CheckpointNext,
         PeerResponse::CheckpointRestart,
-        PeerResponse::CheckpointDone(SnapshotResponse::new(vote())),
+        PeerResponse::CheckpointDone(vote().into()),
         PeerResponse::VotesPaused,
         PeerResponse::NoSuchGroup,
         PeerResponse::Stopped,
@@ -203,6 +202,33 @@ fn answers() -> Vec<PeerResponse> {
     ]
 }
 
+/// The successor's request for votes, and each answer to the leader that hands over.
+fn transfer_samples() -> Vec<(&'static str, Vec<u8>)> {
+    let leader = Vote::new_committed(4, 2);
+    let campaign = VoteRequest {
+        leadership_transfer: true,
+        ..VoteRequest::new(vote(), Some(log_id(4)))
+    };
+    let answers = [
+        Ok(()),
+        Err(TransferLeaderError::VoteChanged {
+            expected: leader,
+            actual: vote(),
+        }),
+        Err(TransferLeaderError::LogNotFlushed {
+            expected: Some(log_id(4)),
+            actual: None,
+        }),
+    ];
+    let answers = answers.map(|answer| PeerResponse::Transfer(answer.map_err(Into::into)));
+    let mut samples = vec![(
+        "question",
+        PeerRequest::Vote(campaign.into()).encode().to_vec(),
+    )];
+    samples.extend(answers.map(|answer| ("answer", eggs_proto::encode(&answer))));
+    samples
+}
+
 /// A sample of every kind, with the name of its decoder.
 fn kept() -> Vec<(&'static str, Vec<u8>)> {
     let mut chunk = RowChunk::default();
@@ -223,6 +249,7 @@ fn kept() -> Vec<(&'static str, Vec<u8>)> {
     kept.push(("log-id", codec::encode_log_id(&log_id(300))));
     kept.push(("membership", codec::encode_membership(&stored_members())));
     kept.push(("chunk", chunk.take_bytes().to_vec()));
+    kept.extend(transfer_samples());
     kept
 }
 

@@ -9,6 +9,7 @@ mod channel;
 mod checkpoint;
 mod client;
 mod commit_index;
+pub(crate) mod consensus;
 #[cfg(test)]
 mod hostile_tests;
 mod reachability;

@@ -7,11 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_proto::{GroupId, NodeId};
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::AppendEntriesResponse;
+use openraft::raft::AppendEntriesRequest;
 use tokio::time::Instant;
 
 use super::CommitNotices;
 use super::checkpoint::CheckpointReceiver;
+use super::consensus::AppendAnswer;
 use super::wire::{self, PROBE_GROUP, PeerRequest, PeerResponse, ProbeRequest, ProbeResponse};
 use crate::ReadError;
 use crate::fatal::FaultReporter;
@@ -111,7 +112,7 @@ impl PeerServer {
             let (raft, guard) = (&served.replica.raft, &served.replica.fork_guard);
             if let Some(end) = &part.finish
                 && let Some(challenge) = guard
-                    .challenge_leader(raft, end.vote, end.meta.last_log_id)
+                    .challenge_leader(raft, end.vote(), end.meta().last_log_id)
                     .await
             {
                 return challenge;
@@ -145,7 +146,8 @@ impl ServedReplica {
         match request {
             // Consensus would answer after the installation, and delay the whole frame.
             PeerRequest::Append(_) if self.receiver.is_installing() => PeerResponse::Installing,
-            PeerRequest::Append(request) => {
+            PeerRequest::Append(message) => {
+                let request = AppendEntriesRequest::from(message);
                 let Some(_guard) = replica.reclaimed.begin_append() else {
                     return PeerResponse::Reclaimed;
                 };
@@ -159,8 +161,9 @@ impl ServedReplica {
                     replica.quiesce_state.wake_follower();
                 }
                 let done = replica.raft.append_entries(request).await;
-                if let Ok(response) = &done
-                    && !matches!(response, AppendEntriesResponse::HigherVote(_))
+                let done = done.map(AppendAnswer::from);
+                if let Ok(answer) = &done
+                    && !matches!(answer, AppendAnswer::HigherVote(_))
                 {
                     replica.quiesce_state.record_leader(term);
                 }
@@ -173,17 +176,18 @@ impl ServedReplica {
                 PeerResponse::VotesPaused
             }
             PeerRequest::Vote(request) => {
-                let done = replica.raft.vote(request).await;
-                done.map_or(PeerResponse::Stopped, PeerResponse::Vote)
+                let done = replica.raft.vote(request.into()).await;
+                done.map_or(PeerResponse::Stopped, |it| PeerResponse::Vote(it.into()))
             }
             PeerRequest::PreVote(_) if self.has_live_leader().await => PeerResponse::HasLeader,
             PeerRequest::PreVote(request) => {
-                let done = replica.raft.pre_vote(request).await;
-                done.map_or(PeerResponse::Stopped, PeerResponse::Vote)
+                let done = replica.raft.pre_vote(request.into()).await;
+                done.map_or(PeerResponse::Stopped, |it| PeerResponse::Vote(it.into()))
             }
             PeerRequest::Transfer(_) if replica.reclaimed.is_set() => PeerResponse::Reclaimed,
             PeerRequest::Transfer(request) => {
-                let done = replica.raft.handle_transfer_leader(request).await;
+                let done = replica.raft.handle_transfer_leader(request.into()).await;
+                let done = done.map(|answer| answer.map_err(Into::into));
                 done.map_or(PeerResponse::Stopped, PeerResponse::Transfer)
             }
             PeerRequest::Checkpoint(_) => PeerResponse::Malformed, // see `answer_one`
@@ -191,7 +195,7 @@ impl ServedReplica {
             PeerRequest::Proof { vote, proof } => {
                 replica
                     .fork_guard
-                    .verify_proof(replica.view(), vote, &proof)
+                    .verify_proof(replica.view(), vote.into(), &proof)
                     .await
             }
             PeerRequest::ReadIndex => self.read_index().await,

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use eggs_machine::{ApplyContext, Fault, Outcome, StateMachine, Store};
 use eggs_proto::{GroupId, NodeId, ProcessRole};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
+use super::consensus::{AppendAnswer, AppendMessage, VoteMessage};
 use super::wire::{self, PeerRequest, PeerResponse};
 use crate::memory_network::MemoryNetwork;
 use crate::types::{LogId, Vote};
@@ -53,9 +54,9 @@ async fn ask(node: &Node, request: &PeerRequest) -> PeerResponse {
     wire::decode_answers(&body).unwrap().pop().unwrap()
 }
 
-fn request(term: u64) -> VoteRequest<crate::types::TypeConfig> {
+fn request(term: u64) -> VoteMessage {
     let vote = Vote::new(term, node_id(1).get());
-    VoteRequest::new(vote, Some(LogId::new_term_index(term - 1, 9)))
+    VoteRequest::new(vote, Some(LogId::new_term_index(term - 1, 9))).into()
 }
 
 #[tokio::test]
@@ -63,7 +64,7 @@ async fn only_a_pristine_replica_votes_without_a_pause() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path()).await;
     let answer = ask(&node, &PeerRequest::Vote(request(50))).await;
-    assert!(matches!(answer, PeerResponse::Vote(given) if given.vote_granted));
+    assert!(matches!(answer, PeerResponse::Vote(given) if given.is_granted));
     node.crash().await;
     drop(node);
 
@@ -81,18 +82,18 @@ async fn only_a_pristine_replica_votes_without_a_pause() {
     }
     tokio::time::sleep_until(started + std::time::Duration::from_millis(1_700)).await;
     let answer = ask(&node, &PeerRequest::Vote(request(70))).await;
-    assert!(matches!(answer, PeerResponse::Vote(given) if given.vote_granted));
+    assert!(matches!(answer, PeerResponse::Vote(given) if given.is_granted));
     node.crash().await;
 }
 
 /// A heartbeat of the leader of this term.
 fn nothing_new(term: u64) -> PeerRequest {
-    PeerRequest::Append(AppendEntriesRequest {
+    PeerRequest::Append(AppendMessage::from(&AppendEntriesRequest {
         vote: Vote::new_committed(term, node_id(1).get()),
         prev_log_id: None,
         entries: Vec::new(),
         leader_commit: None,
-    })
+    }))
 }
 
 #[tokio::test]
@@ -103,7 +104,7 @@ async fn append_in_progress_prevents_reclaim() {
     let answer = ask(&node, &nothing_new(50)).await;
     assert!(matches!(
         answer,
-        PeerResponse::Append(AppendEntriesResponse::Success)
+        PeerResponse::Append(AppendAnswer::Success)
     ));
     let request = nothing_new(60);
     let mut asked = std::pin::pin!(ask(&node, &request));
@@ -112,7 +113,7 @@ async fn append_in_progress_prevents_reclaim() {
     let answer = asked.await;
     assert!(matches!(
         answer,
-        PeerResponse::Append(AppendEntriesResponse::Success)
+        PeerResponse::Append(AppendAnswer::Success)
     ));
     // The follower has recorded the heartbeat by now.
     let heard = replica.quiesce_state.follower_state().1;
@@ -126,7 +127,7 @@ async fn append_in_progress_prevents_reclaim() {
     let answer = ask(&node, &nothing_new(70)).await;
     assert!(matches!(
         answer,
-        PeerResponse::Append(AppendEntriesResponse::Success)
+        PeerResponse::Append(AppendAnswer::Success)
     ));
     node.crash().await;
 }

@@ -15,28 +15,28 @@ use bytes::{BufMut, Bytes, BytesMut};
 use eggs_proto::meta::StateDigest;
 use eggs_proto::registry::SpaceLevel;
 use eggs_proto::{GroupId, NodeId};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
-};
 use serde::{Deserialize, Serialize};
 
+use super::consensus::{
+    AppendAnswer, AppendMessage, CheckpointEnd, TransferMessage, TransferRefusal, VoteAnswer,
+    VoteMessage, WireVote,
+};
 use crate::history::fork::{HistoryClaim, HistoryProof};
-use crate::types::{LogId, SnapshotMeta, TypeConfig, Vote};
+use crate::storage::codec::StoredLogId;
 
 /// A process refuses frames of another version, so a new number would stop rolling upgrades. New
-/// requests and responses go to the end of their enums instead. The golden file `raft.txt` shows
-/// whether a new version of openraft encodes its messages as before.
+/// requests and responses go to the end of their enums instead. The golden file `raft.txt` pins
+/// the bytes of each.
 const WIRE_VERSION: u8 = 3;
 pub(crate) const FRAME_REQUESTS_MAX: usize = 1024;
 
 /// A request of one replica to another of the same group.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum PeerRequest {
-    Append(AppendEntriesRequest<TypeConfig>),
-    Vote(VoteRequest<TypeConfig>),
-    PreVote(VoteRequest<TypeConfig>),
-    Transfer(TransferLeaderRequest<TypeConfig>),
+    Append(AppendMessage),
+    Vote(VoteMessage),
+    PreVote(VoteMessage),
+    Transfer(TransferMessage),
     Checkpoint(CheckpointPart),
     ReadIndex,
     Quiesce(QuiesceRequest),
@@ -53,7 +53,7 @@ pub(crate) enum PeerRequest {
     },
     /// The leader's answer to [`PeerResponse::Prove`].
     Proof {
-        vote: Vote,
+        vote: WireVote,
         proof: HistoryProof,
     },
 }
@@ -64,9 +64,9 @@ pub(crate) const PROBE_GROUP: GroupId = GroupId(u16::MAX);
 /// Asks a follower to quiesce.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct QuiesceRequest {
-    pub(crate) vote: Vote,
+    pub(crate) vote: WireVote,
     /// The leader's last entry, which it has applied.
-    pub(crate) last_log: LogId,
+    pub(crate) last_log: StoredLogId,
 }
 
 /// Asks if the process is alive.
@@ -98,23 +98,17 @@ pub(crate) struct CheckpointPart {
     pub(crate) finish: Option<CheckpointEnd>,
 }
 
-/// Metadata of a complete checkpoint.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct CheckpointEnd {
-    pub(crate) vote: Vote,
-    pub(crate) meta: SnapshotMeta,
-}
-
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum PeerResponse {
-    Append(AppendEntriesResponse<TypeConfig>),
-    Vote(VoteResponse<TypeConfig>),
-    Transfer(TransferLeaderResponse<TypeConfig>),
+    Append(AppendAnswer),
+    Vote(VoteAnswer),
+    Transfer(Result<(), TransferRefusal>),
     /// The receiver expects the next part.
     CheckpointNext,
     /// The receiver does not know this transfer, or no longer.
     CheckpointRestart,
-    CheckpointDone(SnapshotResponse<TypeConfig>),
+    /// The receiver's vote after the installation.
+    CheckpointDone(WireVote),
     /// The replica has just restarted and grants no votes yet.
     VotesPaused,
     NoSuchGroup,

@@ -44,7 +44,7 @@ pub(super) fn quiesce_if_idle(node: &NodeInner, group: &Group) {
         let asking = ask_members(node, group, request);
         tokio::spawn(async move {
             if asking.await {
-                quiesce_state.quiesce(request.last_log.index(), IDLE);
+                quiesce_state.quiesce(request.last_log.index, IDLE);
             }
             quiesce_state.end_asking();
         });
@@ -73,8 +73,10 @@ fn quiesce_request(node: &NodeInner, group: &Group) -> Option<QuiesceRequest> {
             return None;
         }
     }
-    let vote = metrics.vote;
-    Some(QuiesceRequest { vote, last_log })
+    Some(QuiesceRequest {
+        vote: metrics.vote.into(),
+        last_log: last_log.into(),
+    })
 }
 
 fn is_suspect(monitor: &PeerMonitor, peer: NodeId) -> bool {
@@ -119,12 +121,12 @@ pub(crate) fn answer_quiesce(replica: &Replica, request: &QuiesceRequest) -> Pee
     let has_all = {
         let metrics = raft.data_metrics();
         let metrics = metrics.borrow_watched();
-        let all = Some(request.last_log);
+        let all = Some(request.last_log.into());
         metrics.last_log == all && metrics.last_applied == all
     };
     let lives =
         leader.is_some_and(|leader| leader != monitor.node && monitor.status(leader).is_alive());
-    if vote == request.vote && lives && has_all {
+    if vote == request.vote.into() && lives && has_all {
         replica.quiesce_state.quiesce_follower(vote.leader_id.term);
         PeerResponse::Quiesced
     } else {

@@ -153,7 +153,7 @@ async fn quiesced_follower_refuses_to_depose_its_leader() {
     let (candidate, voter) = ((leader + 1) % 3, (leader + 2) % 3);
     let vote = Vote::new(term, nodes[candidate].id().get());
     let request = VoteRequest::new(vote, Some(LogId::new_term_index(term, 1_000)));
-    let asked = PeerRequest::PreVote(request);
+    let asked = PeerRequest::PreVote(request.into());
     let answer = ask(&nodes[voter], GroupId(0), &asked).await;
     assert!(matches!(answer, PeerResponse::HasLeader));
     let answer = ask(&nodes[leader], GroupId(0), &asked).await;

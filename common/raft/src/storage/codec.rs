@@ -1,8 +1,8 @@
 //! The disk format of Raft's data. It is our own encoding, so a new version of openraft cannot
-//! change it.
+//! change it. The messages between replicas use the same structs, except for votes.
 //!
 //! **Invariant:** every later version decodes the records of every earlier one. Changes only append
-//! variants and fields.
+//! variants, because a new field would also change the messages.
 
 use std::collections::BTreeSet;
 
@@ -24,12 +24,12 @@ pub(crate) struct Undecodable {
 /// Term and index of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredLogId {
-    term: u64,
-    index: u64,
+    pub(crate) term: u64,
+    pub(crate) index: u64,
 }
 
-impl From<&LogId> for StoredLogId {
-    fn from(id: &LogId) -> Self {
+impl From<LogId> for StoredLogId {
+    fn from(id: LogId) -> Self {
         Self {
             term: **id.committed_leader_id(),
             index: id.index(),
@@ -48,6 +48,24 @@ struct StoredVote {
     term: u64,
     node: u64,
     committed: bool,
+}
+
+impl From<Vote> for StoredVote {
+    fn from(vote: Vote) -> Self {
+        Self {
+            term: vote.leader_id.term,
+            node: vote.leader_id.voted_for,
+            committed: vote.committed,
+        }
+    }
+}
+
+impl From<StoredVote> for Vote {
+    fn from(stored: StoredVote) -> Self {
+        let mut vote = Self::new(stored.term, stored.node);
+        vote.committed = stored.committed;
+        vote
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -79,15 +97,62 @@ enum StoredPayload {
 }
 
 #[derive(Serialize, Deserialize)]
-struct StoredEntry {
+pub(crate) struct StoredEntry {
     id: StoredLogId,
     payload: StoredPayload,
 }
 
-#[derive(Serialize, Deserialize)]
-struct StoredApplied {
+impl From<&LogEntry> for StoredEntry {
+    fn from(entry: &LogEntry) -> Self {
+        let payload = match &entry.payload {
+            EntryPayload::Blank => StoredPayload::Blank,
+            EntryPayload::Normal(proposal) => StoredPayload::Commands(proposal.0.clone()),
+            EntryPayload::Membership(members) => StoredPayload::Members(members.into()),
+        };
+        Self {
+            id: entry.log_id.into(),
+            payload,
+        }
+    }
+}
+
+impl From<StoredEntry> for LogEntry {
+    fn from(stored: StoredEntry) -> Self {
+        let payload = match stored.payload {
+            StoredPayload::Blank => EntryPayload::Blank,
+            StoredPayload::Commands(bytes) => EntryPayload::Normal(Proposal(bytes)),
+            StoredPayload::Members(members) => EntryPayload::Membership(members.into_membership()),
+        };
+        Self {
+            log_id: stored.id.into(),
+            payload,
+        }
+    }
+}
+
+/// The last applied membership, and the id of its entry.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct StoredApplied {
     members_id: Option<StoredLogId>,
     members: StoredMembers,
+}
+
+impl From<&StoredMembership> for StoredApplied {
+    fn from(stored: &StoredMembership) -> Self {
+        Self {
+            members_id: stored.log_id().map(StoredLogId::from),
+            members: stored.membership().into(),
+        }
+    }
+}
+
+impl From<StoredApplied> for StoredMembership {
+    fn from(stored: StoredApplied) -> Self {
+        Self::new(
+            stored.members_id.map(LogId::from),
+            stored.members.into_membership(),
+        )
+    }
 }
 
 fn decode<'a, T: Deserialize<'a>>(what: &'static str, bytes: &'a [u8]) -> Result<T, Undecodable> {
@@ -98,47 +163,23 @@ fn decode<'a, T: Deserialize<'a>>(what: &'static str, bytes: &'a [u8]) -> Result
 }
 
 pub(crate) fn encode_entry(entry: &LogEntry) -> Vec<u8> {
-    let payload = match &entry.payload {
-        EntryPayload::Blank => StoredPayload::Blank,
-        EntryPayload::Normal(proposal) => StoredPayload::Commands(proposal.0.clone()),
-        EntryPayload::Membership(members) => StoredPayload::Members(members.into()),
-    };
-    encode(&StoredEntry {
-        id: (&entry.log_id).into(),
-        payload,
-    })
+    encode(&StoredEntry::from(entry))
 }
 
 pub(crate) fn decode_entry(bytes: &[u8]) -> Result<LogEntry, Undecodable> {
-    let stored: StoredEntry = decode("a log record", bytes)?;
-    let payload = match stored.payload {
-        StoredPayload::Blank => EntryPayload::Blank,
-        StoredPayload::Commands(bytes) => EntryPayload::Normal(Proposal(bytes)),
-        StoredPayload::Members(members) => EntryPayload::Membership(members.into_membership()),
-    };
-    Ok(LogEntry {
-        log_id: stored.id.into(),
-        payload,
-    })
+    Ok(decode::<StoredEntry>("a log record", bytes)?.into())
 }
 
 pub(crate) fn encode_vote(vote: &Vote) -> Vec<u8> {
-    encode(&StoredVote {
-        term: vote.leader_id.term,
-        node: vote.leader_id.voted_for,
-        committed: vote.committed,
-    })
+    encode(&StoredVote::from(*vote))
 }
 
 pub(crate) fn decode_vote(bytes: &[u8]) -> Result<Vote, Undecodable> {
-    let stored: StoredVote = decode("a vote", bytes)?;
-    let mut vote = Vote::new(stored.term, stored.node);
-    vote.committed = stored.committed;
-    Ok(vote)
+    Ok(decode::<StoredVote>("a vote", bytes)?.into())
 }
 
 pub(crate) fn encode_log_id(id: &LogId) -> Vec<u8> {
-    encode(&StoredLogId::from(id))
+    encode(&StoredLogId::from(*id))
 }
 
 pub(crate) fn decode_log_id(bytes: &[u8]) -> Result<LogId, Undecodable> {
@@ -146,16 +187,9 @@ pub(crate) fn decode_log_id(bytes: &[u8]) -> Result<LogId, Undecodable> {
 }
 
 pub(crate) fn encode_membership(stored: &StoredMembership) -> Vec<u8> {
-    encode(&StoredApplied {
-        members_id: stored.log_id().as_ref().map(StoredLogId::from),
-        members: stored.membership().into(),
-    })
+    encode(&StoredApplied::from(stored))
 }
 
 pub(crate) fn decode_membership(bytes: &[u8]) -> Result<StoredMembership, Undecodable> {
-    let stored: StoredApplied = decode("a membership", bytes)?;
-    Ok(StoredMembership::new(
-        stored.members_id.map(LogId::from),
-        stored.members.into_membership(),
-    ))
+    Ok(decode::<StoredApplied>("a membership", bytes)?.into())
 }

@@ -78,11 +78,11 @@ impl GroupLog {
 
     /// What this log has at the indexes of a claim.
     pub(crate) fn prove_claim(&self, claim: HistoryClaim) -> io::Result<HistoryProof> {
-        let committed = claim.committed.map(|id| self.prove_entry(id.index()));
+        let committed = claim.committed.map(|id| self.prove_entry(id.index));
         Ok(HistoryProof {
             claim,
             committed: committed.transpose()?,
-            last: self.prove_entry(claim.last.index())?,
+            last: self.prove_entry(claim.last.index)?,
         })
     }
 
