@@ -100,7 +100,7 @@ impl Timing {
     }
 
     /// A restarted replica neither votes nor campaigns for this long, because it has forgotten the
-    /// leases that it granted.
+    /// leases that it granted, as a follower or as the leader.
     pub(crate) fn vote_pause(self) -> Duration {
         Duration::from_millis(self.election_ms_max)
     }

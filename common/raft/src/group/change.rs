@@ -12,14 +12,14 @@ use eggs_proto::meta::MemberStep;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::Precondition;
-use openraft::{ChangeMembers, EmptyNode, Instant as _};
+use openraft::{ChangeMembers, EmptyNode, EntryPayload, Instant as _};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
 use crate::group::members::{ChangeContext, ChangeError, ChangeStep, Members, Progress};
 use crate::group::{Group, Replica};
 use crate::published::PublishedState as _;
-use crate::types::{LogId, TypeConfig};
+use crate::types::{LogId, Membership, TypeConfig};
 
 /// Members of a group that woke within this time may not have answered a heartbeat yet.
 const JUST_WOKEN: Duration = Duration::from_secs(1);
@@ -85,7 +85,7 @@ impl Replica {
         change: MemberStep,
         _turn: OwnedMutexGuard<()>,
     ) -> Result<(), ChangeError> {
-        let Some((change_context, version)) = self.change_context() else {
+        let Some((change_context, mut version)) = self.change_context() else {
             let leader = self.raft.known_leader();
             return Err(ChangeError::NotLeader { leader });
         };
@@ -111,23 +111,57 @@ impl Replica {
             }
         };
         tracing::info!(group = %self.group, ?change, "changing the members");
-        // `false`: voters that leave do not stay as learners.
-        let condition = Precondition::LastMembershipLogId {
-            last_membership_log_id: version,
-        };
-        let changed = self
-            .raft
-            .change_membership_if(members, false, [condition])
-            .await;
-        match changed {
-            Ok(_) => Ok(()),
-            Err(RaftError::APIError(error)) => Err(to_change_error(&error)),
-            Err(RaftError::Fatal(_)) => Err(ChangeError::Stopped),
+        if let ChangeMembers::ReplaceAllVoters(target) = &members {
+            version = self.enter_joint(version, target).await?;
         }
+        // `false`: voters that leave do not stay as learners.
+        let changing = self
+            .raft
+            .change_membership_if(members, false, [is_newest(version)]);
+        changing.await.map(drop).map_err(to_change_error)
+    }
+
+    /// Commits the joint configuration of the current voters and `target`, unless the membership
+    /// `version` has `target` already. Returns the log id of the membership that has it.
+    ///
+    /// openraft skips the joint configuration if only one voter comes or goes. But every replica,
+    /// also one of release 0.3.0, stops at a membership that shares no set of voters with the last.
+    async fn enter_joint(
+        &self,
+        version: Option<LogId>,
+        target: &BTreeSet<u64>,
+    ) -> Result<Option<LogId>, ChangeError> {
+        let stored = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
+        let current = stored.membership().get_joint_config();
+        if current.contains(target) {
+            return Ok(version);
+        }
+        let sets = current
+            .last()
+            .into_iter()
+            .chain([target])
+            .cloned()
+            .collect();
+        let nodes = stored.membership().nodes().map(|(node, _)| *node);
+        let joint = Membership::new_with_defaults(sets, nodes);
+        let appending =
+            self.raft
+                .append_membership(joint, EntryPayload::Blank, [is_newest(version)]);
+        Ok(Some(appending.await.map_err(to_change_error)?.log_id))
     }
 }
 
-fn to_change_error(error: &ClientWriteError<TypeConfig>) -> ChangeError {
+/// The condition that no membership has followed the one with this log id.
+const fn is_newest(version: Option<LogId>) -> Precondition<TypeConfig> {
+    Precondition::LastMembershipLogId {
+        last_membership_log_id: version,
+    }
+}
+
+fn to_change_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeError {
+    let RaftError::APIError(error) = error else {
+        return ChangeError::Stopped;
+    };
     match error {
         ClientWriteError::ForwardToLeader(forward)
         | ClientWriteError::LogEntryDiscarded(forward) => ChangeError::NotLeader {

@@ -453,7 +453,6 @@ impl Group {
             if self.replica.left.swap(left, Ordering::Relaxed) != left {
                 tracing::info!(group = %self.replica.group, "this replica has left its group");
             }
-            self.replica.raft.runtime_config().elect(false);
         }
     }
 
@@ -468,7 +467,6 @@ impl Group {
         let admitted = members.voters.contains(node) || members.learners.contains(node);
         if admitted && members.version.is_some_and(|version| version >= left) {
             self.replica.left.store(0, Ordering::Relaxed);
-            self.replica.raft.runtime_config().elect(true);
         }
     }
 

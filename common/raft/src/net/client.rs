@@ -13,8 +13,8 @@ use futures::stream::BoxStream;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkV2};
 use parking_lot::Mutex;
@@ -87,8 +87,7 @@ impl PeerChannels {
 }
 
 /// The follower's responses to a stream of append requests.
-type AppendResults<'s> =
-    BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type AppendResults<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 /// The network of one group. Each of its clients has a clone.
 #[derive(Clone)]
@@ -129,6 +128,8 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
 }
 
 impl PeerClient {
+    /// Each call needs a `timeout`, because openraft waits for its end, even after it has stopped
+    /// leading.
     async fn call_peer(
         &self,
         request: &PeerRequest,
@@ -176,7 +177,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let timeout = if rpc.entries.is_empty() {
             option.hard_ttl()
         } else {
@@ -212,7 +213,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                 if answer == AppendAnswer::Success {
                     self.announced.record_commit(committed);
                 }
-                Ok(answer.into())
+                let impossible = || self.unexpected_response(&PeerResponse::Append(answer));
+                answer.into_result(&rpc).ok_or_else(impossible)
             }
             other => {
                 if matches!(other, PeerResponse::Reclaimed) {

@@ -5,7 +5,7 @@
 //! **Invariant:** a replica of any release decodes these messages. Their bytes never change.
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
@@ -84,24 +84,37 @@ pub(crate) enum AppendAnswer {
     HigherVote(WireVote),
 }
 
-impl From<AppendEntriesResponse<TypeConfig>> for AppendAnswer {
-    fn from(response: AppendEntriesResponse<TypeConfig>) -> Self {
-        match response {
-            AppendEntriesResponse::Success => Self::Success,
-            AppendEntriesResponse::PartialSuccess(id) => Self::PartialSuccess(id.map(Into::into)),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(vote.into()),
+/// openraft's hint about a conflict is left out. The leader finds the last common entry by a binary
+/// search instead.
+impl From<AppendResult<TypeConfig>> for AppendAnswer {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
+        match result {
+            Ok(_last) => Self::Success,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
         }
     }
 }
 
-impl From<AppendAnswer> for AppendEntriesResponse<TypeConfig> {
-    fn from(answer: AppendAnswer) -> Self {
-        match answer {
-            AppendAnswer::Success => Self::Success,
-            AppendAnswer::PartialSuccess(id) => Self::PartialSuccess(id.map(Into::into)),
-            AppendAnswer::Conflict => Self::Conflict,
-            AppendAnswer::HigherVote(vote) => Self::HigherVote(vote.into()),
+impl AppendAnswer {
+    /// The leader's result, which names entries of its `request`. `None` if no follower can give
+    /// this answer to that request.
+    pub(crate) fn into_result(
+        self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Option<AppendResult<TypeConfig>> {
+        let sent = request.prev_log_id..=request.last_log_id();
+        match self {
+            Self::Success => Some(Ok(*sent.end())),
+            Self::PartialSuccess(last) => {
+                let last = last.map(Into::into);
+                sent.contains(&last).then_some(Ok(last))
+            }
+            Self::Conflict => {
+                let log_id = request.prev_log_id?;
+                Some(Err(AppendError::Conflict { log_id, hint: None }))
+            }
+            Self::HigherVote(vote) => Some(Err(AppendError::HigherVote(vote.into()))),
         }
     }
 }
@@ -120,17 +133,25 @@ impl From<VoteRequest<TypeConfig>> for VoteMessage {
         Self {
             vote: request.vote.into(),
             last_log: request.last_log_id.map(Into::into),
-            is_transfer: request.leadership_transfer,
+            is_transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
 
-impl From<VoteMessage> for VoteRequest<TypeConfig> {
-    fn from(message: VoteMessage) -> Self {
-        Self {
-            vote: message.vote.into(),
-            last_log_id: message.last_log.map(Into::into),
-            leadership_transfer: message.is_transfer,
+impl VoteMessage {
+    /// The request for a voter whose vote is `own`.
+    ///
+    /// The message does not name the leader that has handed over. But a successor campaigns in the
+    /// term after that leader's, and a term has one leader. So a voter ignores the lease of its
+    /// leader only if that one leads the term before the candidate's.
+    pub(crate) fn into_request(self, own: Vote) -> VoteRequest<TypeConfig> {
+        let vote = Vote::from(self.vote);
+        let is_next_term = own.leader_id.term.checked_add(1) == Some(vote.leader_id.term);
+        let has_handed_over = self.is_transfer && own.committed && is_next_term;
+        VoteRequest {
+            vote,
+            last_log_id: self.last_log.map(Into::into),
+            leadership_transfer_from: has_handed_over.then_some(own),
         }
     }
 }
@@ -261,6 +282,99 @@ impl CheckpointEnd {
         SnapshotMeta {
             last_log_id: self.last_log.map(Into::into),
             last_membership: self.members.clone().into(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::EntryPayload;
+    use openraft::raft::ConflictHint;
+
+    use super::*;
+    use crate::types::{LogEntry, LogId};
+
+    fn log_id(index: u64) -> LogId {
+        LogId::new_term_index(3, index)
+    }
+
+    fn append(previous: Option<u64>, entries: &[u64]) -> AppendEntriesRequest<TypeConfig> {
+        let entry = |index: &u64| LogEntry {
+            log_id: log_id(*index),
+            payload: EntryPayload::Blank,
+        };
+        AppendEntriesRequest {
+            vote: Vote::new_committed(3, 1),
+            prev_log_id: previous.map(log_id),
+            entries: entries.iter().map(entry).collect(),
+            leader_commit: None,
+        }
+    }
+
+    #[test]
+    fn success_acknowledges_the_end_of_the_request() {
+        for (request, last) in [
+            (append(Some(6), &[7, 8]), Some(log_id(8))),
+            (append(Some(6), &[]), Some(log_id(6))),
+            (append(None, &[]), None),
+        ] {
+            let answer = AppendAnswer::from(Ok(last));
+            assert_eq!(answer, AppendAnswer::Success);
+            assert_eq!(answer.into_result(&request), Some(Ok(last)));
+        }
+    }
+
+    #[test]
+    fn partial_success_counts_only_within_the_request() {
+        let request = append(Some(6), &[7, 8]);
+        let result =
+            |index| AppendAnswer::PartialSuccess(Some(log_id(index).into())).into_result(&request);
+        for index in 6..=8 {
+            assert_eq!(result(index), Some(Ok(Some(log_id(index)))));
+        }
+        assert_eq!((result(5), result(9)), (None, None));
+    }
+
+    #[test]
+    fn conflict_names_the_previous_entry() {
+        let conflict = |hint| {
+            Err(AppendError::Conflict {
+                log_id: log_id(6),
+                hint,
+            })
+        };
+        let answer = AppendAnswer::from(conflict(Some(ConflictHint::new(vec![log_id(2)]))));
+        assert_eq!(answer, AppendAnswer::Conflict);
+        assert_eq!(
+            answer.into_result(&append(Some(6), &[7])),
+            Some(conflict(None))
+        );
+        assert_eq!(answer.into_result(&append(None, &[0])), None);
+    }
+
+    #[test]
+    fn higher_vote_reaches_the_leader() {
+        let refusal = Err(AppendError::HigherVote(Vote::new(4, 2)));
+        let answer = AppendAnswer::from(refusal.clone());
+        assert_eq!(answer.into_result(&append(Some(6), &[])), Some(refusal));
+    }
+
+    #[test]
+    fn transfer_overrides_only_the_lease_of_the_leader_that_handed_over() {
+        let leader = Vote::new_committed(4, 1);
+        let campaign = |leadership_transfer_from| VoteRequest {
+            leadership_transfer_from,
+            ..VoteRequest::new(Vote::new(5, 2), Some(log_id(6)))
+        };
+        let received = |sent, own| VoteMessage::from(campaign(sent)).into_request(own);
+        assert_eq!(received(Some(leader), leader), campaign(Some(leader)));
+        assert_eq!(received(None, leader), campaign(None));
+        for own in [
+            Vote::new_committed(3, 3),
+            Vote::new(4, 3),
+            Vote::new_committed(5, 3),
+        ] {
+            assert_eq!(received(Some(leader), own), campaign(None));
         }
     }
 }

@@ -206,7 +206,7 @@ fn answers() -> Vec<PeerResponse> {
 fn transfer_samples() -> Vec<(&'static str, Vec<u8>)> {
     let leader = Vote::new_committed(4, 2);
     let campaign = VoteRequest {
-        leadership_transfer: true,
+        leadership_transfer_from: Some(leader),
         ..VoteRequest::new(vote(), Some(log_id(4)))
     };
     let answers = [

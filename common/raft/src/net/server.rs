@@ -175,13 +175,15 @@ impl ServedReplica {
             {
                 PeerResponse::VotesPaused
             }
-            PeerRequest::Vote(request) => {
-                let done = replica.raft.vote(request.into()).await;
+            PeerRequest::Vote(message) => {
+                let request = message.into_request(replica.raft.leader_and_vote().1);
+                let done = replica.raft.vote(request).await;
                 done.map_or(PeerResponse::Stopped, |it| PeerResponse::Vote(it.into()))
             }
             PeerRequest::PreVote(_) if self.has_live_leader().await => PeerResponse::HasLeader,
-            PeerRequest::PreVote(request) => {
-                let done = replica.raft.pre_vote(request.into()).await;
+            PeerRequest::PreVote(message) => {
+                let request = message.into_request(replica.raft.leader_and_vote().1);
+                let done = replica.raft.pre_vote(request).await;
                 done.map_or(PeerResponse::Stopped, |it| PeerResponse::Vote(it.into()))
             }
             PeerRequest::Transfer(_) if replica.reclaimed.is_set() => PeerResponse::Reclaimed,

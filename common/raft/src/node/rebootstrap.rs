@@ -17,7 +17,7 @@ use eggs_proto::recovery::{NewGroup, ReplicaSurvey};
 use eggs_proto::{NodeId, ProcessRole, Time};
 use openraft::async_runtime::WatchReceiver;
 use openraft::entry::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use openraft::storage::RaftLogReader as _;
 
 use crate::storage::system_entry::SystemEntry;
@@ -130,8 +130,8 @@ impl Group {
         };
         replica.quiesce_state.wake_follower();
         match replica.raft.append_entries(request).await {
-            Ok(AppendEntriesResponse::Success) => {}
-            Ok(refusal) => return Err(RebootstrapError(refusal.to_string())),
+            Ok(Ok(_)) => {}
+            Ok(Err(refusal)) => return Err(RebootstrapError(refusal.to_string())),
             Err(error) => return Err(RebootstrapError(error.to_string())),
         }
         // An error means that the group has stopped. After a restart, its timer starts an election.

@@ -54,6 +54,8 @@ struct StartedGroup {
     /// The voters in the log's newest membership.
     voters: BTreeSet<NodeId>,
     pristine: bool,
+    /// End of the vote pause.
+    votes_from: Instant,
 }
 
 impl NodeBuilder {
@@ -101,7 +103,6 @@ impl NodeBuilder {
         mut specs: Vec<GroupSpec>,
     ) -> Result<Arc<Node>, StartError> {
         specs.sort_by_key(|spec| spec.group);
-        let votes_from = Instant::now() + self.config.timing.vote_pause();
         let mut peer_server = PeerServer::new(
             Arc::clone(&self.monitor),
             Arc::clone(&self.space),
@@ -112,7 +113,7 @@ impl NodeBuilder {
         for spec in specs {
             let one = self.start_group(spec).await?;
             let alone = one.voters.len() == 1 && one.voters.contains(&self.config.node);
-            let vote_pause = (!one.pristine && !alone).then_some(votes_from);
+            let vote_pause = (!one.pristine && !alone).then_some(one.votes_from);
             peer_server.add_replica(&one.group.replica, Arc::clone(&one.notices), vote_pause);
             begun.push(one);
         }
@@ -137,7 +138,7 @@ impl NodeBuilder {
         let (timing, node) = (self.config.timing, || Arc::downgrade(&shared));
         let period = Duration::from_millis(timing.heartbeat_ms);
         let tasks = [
-            tokio::spawn(enable_elections(begun, votes_from, timing)),
+            tokio::spawn(enable_elections(begun, timing)),
             tokio::spawn(maintenance::maintain_groups(node())),
             tokio::spawn(space::watch_space(node())),
             tokio::spawn(scrub::compare_groups(node())),
@@ -247,6 +248,9 @@ impl NodeBuilder {
             notices,
             voters: members.voters,
             pristine,
+            // openraft has just renewed the lease of the last leader, and would ignore a campaign
+            // before its end. So the pause begins only now.
+            votes_from: Instant::now() + self.config.timing.vote_pause(),
         })
     }
 }
@@ -281,8 +285,8 @@ fn open_stores(
 fn raft_config(timing: &Timing, limits: &Limits) -> Result<openraft::Config, StartError> {
     let config = openraft::Config {
         cluster_name: "eggsfs".into(),
-        // `quiesce::heartbeats` sends the heartbeats. openraft uses this value only to check the
-        // election timer (every 13/64 of it) and as the timeout of a heartbeat.
+        // `quiesce::heartbeats` sends the heartbeats. openraft uses this value only as the
+        // timeout of a heartbeat.
         heartbeat_interval: timing.election_ms_min.saturating_sub(1),
         enable_heartbeat: false,
         election_timeout_min: timing.election_ms_min,
@@ -298,16 +302,16 @@ fn raft_config(timing: &Timing, limits: &Limits) -> Result<openraft::Config, Sta
         api_channel_size: Some(1024),
         notification_channel_size: Some(1024),
         state_machine_channel_size: Some(256),
-        api_batch_capacity: 64,
+        api_batch_capacity: Some(64),
         // A reset host that has taken part stays, see `history`. Its leaders send its log again.
         allow_log_reversion: Some(true),
         // A restarted leader must be elected again, because the state that it had applied may not
         // have been durable.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
-        // `elections` enables it after the vote pause.
+        // `quiesce::election_timer` switches the timer on and off.
         enable_elect: false,
-        backoff: "50ms 100ms 200ms ...500ms".into(),
+        backoff: Some("50ms 100ms 200ms ...500ms".into()),
         ..openraft::Config::default()
     };
     config
@@ -317,7 +321,7 @@ fn raft_config(timing: &Timing, limits: &Limits) -> Result<openraft::Config, Sta
 
 /// Lets groups campaign. Groups that prefer this node begin, the others follow a little later. So a
 /// cluster that starts together spreads its leaders without competing elections.
-async fn enable_elections(begun: Vec<StartedGroup>, votes_from: Instant, timing: Timing) {
+async fn enable_elections(begun: Vec<StartedGroup>, timing: Timing) {
     let start = Instant::now();
     let head_start = Duration::from_millis(2 * timing.election_ms_min);
     let (mut first, mut second) = (Vec::new(), Vec::new());
@@ -328,7 +332,7 @@ async fn enable_elections(begun: Vec<StartedGroup>, votes_from: Instant, timing:
         let at = if one.voters.len() == 1 || one.pristine {
             start
         } else {
-            votes_from
+            one.votes_from
         };
         if ours {
             first.push((at, one));
@@ -345,10 +349,6 @@ async fn enable_elections(begun: Vec<StartedGroup>, votes_from: Instant, timing:
         let replica = &one.group.replica;
         let raft = &replica.raft;
         replica.quiesce_state.allow_campaign();
-        if !replica.is_participant() {
-            continue;
-        }
-        raft.runtime_config().elect(true);
         if campaign && replica.may_campaign() {
             // An error means that the group has stopped already.
             let _ = raft.trigger().elect(!one.pristine).await;

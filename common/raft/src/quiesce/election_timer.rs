@@ -1,7 +1,7 @@
 //! Switches each replica's election timer on or off, as its [`ElectionPolicy`] and the
 //! [`CampaignWindow`] say. Wakes quiesced groups when a member returns.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Weak;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use crate::Timing;
 use crate::group::Group;
 use crate::node::NodeInner;
 use crate::node::scan_throttle::{ScanRounds, next_scan};
+use crate::storage::state::Raft;
 
 /// Interval of the checks, unless a peer's status changes.
 const ROUND: Duration = Duration::from_millis(100);
@@ -27,6 +28,8 @@ const ROUND_WITH_LEADERS: Duration = Duration::from_millis(500);
 const ROUND_AS_SUCCESSOR: Duration = Duration::from_millis(25);
 /// Delay before the next campaign. Other followers' leases may end a little later.
 const CAMPAIGN_AGAIN: Duration = Duration::from_millis(75);
+/// Longest random delay before an election timer starts.
+const START_DELAY_MAX: Duration = Duration::from_millis(60);
 
 /// Runs until the node is dropped.
 pub(crate) async fn run_timers(node: Weak<NodeInner>, timing: Timing) {
@@ -73,23 +76,48 @@ pub(crate) async fn run_timers(node: Weak<NodeInner>, timing: Timing) {
         tokio::select! {
             at = &mut scan => due = Some(at),
             () = monitor.news.notified() => {}
+            () = timers.start_delayed() => {}
         }
     }
 }
 
-/// The groups whose timers are off. A new replica's timer runs.
+/// Switches the election timers of openraft. A new replica's timer is off.
+///
+/// A timer that starts has usually expired long ago, so its replica campaigns at once. Replicas
+/// often notice the loss of their leader at the same moment, and would split the votes. Therefore
+/// each timer starts after a random delay.
 #[derive(Default)]
-struct ElectionTimers(BTreeSet<GroupId>);
+struct ElectionTimers {
+    /// The timers that wait for their start.
+    starting: BTreeMap<GroupId, (Instant, Raft)>,
+}
 
 impl ElectionTimers {
     fn set_running(&mut self, group: &Group, runs: bool) {
-        let has_changed = match runs {
-            true => self.0.remove(&group.id()),
-            false => self.0.insert(group.id()),
-        };
-        if has_changed {
-            group.replica.raft.runtime_config().tick(runs);
+        let raft = &group.replica.raft;
+        let is_running = raft.runtime_config().is_elect_enabled();
+        if !runs {
+            self.starting.remove(&group.id());
+            if is_running {
+                raft.runtime_config().elect(false);
+            }
+        } else if !is_running {
+            self.starting.entry(group.id()).or_insert_with(|| {
+                let delay = START_DELAY_MAX.mul_f64(rand::random());
+                (Instant::now() + delay, raft.clone())
+            });
         }
+    }
+
+    /// Starts each timer when its delay ends. Never returns.
+    async fn start_delayed(&mut self) {
+        while let Some(first) = self.starting.values().map(|(at, _)| *at).min() {
+            tokio::time::sleep_until(first).await;
+            for (_, (_, raft)) in self.starting.extract_if(.., |_, (at, _)| *at <= first) {
+                raft.runtime_config().elect(true);
+            }
+        }
+        std::future::pending().await
     }
 }
 

@@ -92,6 +92,24 @@ async fn retry_finishes_a_change_after_a_leader_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_single_voter_comes_and_goes_through_a_joint_configuration() {
+    let mut cluster = Cluster::start(3, 1).await;
+    let add = node_id(cluster.add_node().await);
+    cluster.change(0, MemberStep::AddLearner(add)).await;
+    cluster
+        .change(0, MemberStep::Promote { add, remove: None })
+        .await;
+    // Each replica stops at a membership that skips the joint configuration.
+    let count = cluster.add(0, "load").await;
+    has_all(&cluster, add.index(), 0, count).await;
+    assert_eq!(cluster.voters(0).await, [0, 1, 2, 3]);
+    cluster.change(0, MemberStep::Remove(add)).await;
+    assert_eq!(cluster.add(0, "load").await, count + 1);
+    assert_eq!(cluster.voters(0).await, [0, 1, 2]);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_learner_is_harmless_and_removable() {
     let mut cluster = Cluster::start(3, 1).await;
     cluster.add(0, "load").await;

@@ -45,7 +45,7 @@ impl Members {
         let target = stored.membership().get_joint_config().last();
         Self {
             version: stored.log_id().as_ref().map(crate::types::LogId::index),
-            learners: nodes(&mut stored.membership().learner_ids()),
+            learners: nodes(&mut stored.membership().non_write_voter_ids()),
             target: target.map_or_else(BTreeSet::new, |last| nodes(&mut last.iter().copied())),
             voters,
         }
