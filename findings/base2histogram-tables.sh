@@ -1,7 +1,8 @@
 #!/bin/sh
 # The first histogram of base2histogram costs a process 25 MB, whatever it records. The crate then computes the bucket limits for
 # all 16 precisions at once, and the finest one has 1,600,000 buckets. A default histogram itself has 252 buckets of 8 bytes.
-# openraft 0.10 makes such a histogram for each group, so every process that uses it pays this once.
+# openraft 0.10.0-alpha.37 makes such a histogram for each group, so every process that uses it pays this once.
+# openraft 0.10.2 makes none, unless its feature `runtime-stats` is on.
 #
 # Seen with Rust 1.95 and base2histogram 0.2.3 on Linux, x86-64. Needs cargo and a C compiler as linker.
 set -eu

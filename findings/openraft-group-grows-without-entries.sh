@@ -4,6 +4,7 @@
 # With hundreds of groups in one process, that looks like a leak, and a measurement at the start is too low.
 #
 # Seen with openraft 0.10.0-alpha.37 on x86-64: 1,777 KiB per group after one heartbeat, and 2,554 KiB after both 5,000 and 10,000.
+# openraft 0.10.2 no longer reserves the ring.
 # Needs Rust 1.95.
 set -eu
 work=$(mktemp -d)
