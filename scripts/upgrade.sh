@@ -25,4 +25,4 @@ build_programs "$newer" --features eggs-meta-server/next-level
 
 export EGGS_OLDER_PROGRAMS=$older/release EGGS_NEWER_PROGRAMS=$newer/release EGGS_UPGRADE_ROUNDS=$rounds
 cargo nextest run --release --locked --workspace --tests --no-capture --run-ignored only \
-    -E 'test(=rolling_restart::servers_upgrade_and_downgrade_one_by_one_and_no_call_fails)'
+    -E 'test(/^rolling_restart::/)'

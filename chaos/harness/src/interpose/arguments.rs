@@ -7,6 +7,8 @@ use std::net::SocketAddr;
 pub(super) struct ServerArguments {
     /// Name of the process, such as `shard0`.
     pub name: String,
+    /// The number in that name.
+    pub id: u32,
     /// The listen address, if there is one.
     pub listen: Option<SocketAddr>,
     /// All addresses that the process serves.
@@ -32,6 +34,7 @@ pub(super) fn server(program: &str, args: &[String]) -> Option<ServerArguments> 
     let (listen, http) = (address("--listen="), address("--http="));
     Some(ServerArguments {
         name: format!("{prefix}{id}"),
+        id,
         listen,
         serves: listen.into_iter().chain(http).collect(),
     })

@@ -33,6 +33,7 @@ pub struct Interposer {
     library: PathBuf,
     network: Arc<ProxyNetwork>,
     replacement: Option<ProgramReplacement>,
+    older_programs: Option<PathBuf>,
     unsynced: Option<UnsyncedWrites>,
     hub: Option<NetworkHub>,
 }
@@ -54,6 +55,8 @@ pub struct InterposerOptions {
     pub network_kind: ServerNetwork,
     /// A program that replaces some servers.
     pub replacement: Option<ProgramReplacement>,
+    /// A folder with the servers of an older version, for a cluster that mixes both versions.
+    pub older_programs: Option<PathBuf>,
 }
 
 impl InterposerOptions {
@@ -69,7 +72,7 @@ impl InterposerOptions {
         Self {
             power,
             network_kind,
-            replacement: None,
+            ..Self::default()
         }
     }
 }
@@ -130,6 +133,7 @@ impl Interposer {
             library,
             network: ProxyNetwork::new(runtime.clone()),
             replacement: options.replacement,
+            older_programs: options.older_programs,
             hub: match options.network_kind {
                 ServerNetwork::Proxies => None,
                 ServerNetwork::Namespaces => Some(NetworkHub::prepare()?),
@@ -243,7 +247,11 @@ impl Interposer {
             unsynced.undo_unsynced(&server.name, &journal)?;
             environment.push(variable("EGGS_UNSYNCED", &journal));
         }
-        let mut program = self.real.join(&request.program);
+        let older = self
+            .older_programs
+            .as_ref()
+            .filter(|_| starts_older(server.id));
+        let mut program = older.unwrap_or(&self.real).join(&request.program);
         if let Some(replacement) = &self.replacement
             && replacement.of.contains(&request.program.as_str())
         {
@@ -275,6 +283,12 @@ impl Interposer {
             environment: vec![(IN_NAMESPACE.to_owned(), "1".to_owned())],
         }
     }
+}
+
+/// Of three servers in a mixed cluster, one is always older and one is always newer. The third
+/// draws its version at each start, so that either version can have the majority.
+fn starts_older(id: u32) -> bool {
+    id.is_multiple_of(3) || (id % 3 == 2 && rand::random())
 }
 
 fn variable(key: &str, path: &Path) -> (String, String) {

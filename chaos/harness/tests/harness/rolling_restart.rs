@@ -3,15 +3,17 @@
 //! In `make upgrade-test`, each restart also changes the version. That target names two folders of
 //! programs in `EGGS_OLDER_PROGRAMS` and `EGGS_NEWER_PROGRAMS`.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use eggs_harness::nemesis::outrun_log;
 use eggs_harness::{
     BackgroundLoad, ClusterOptions, ProgramFolder, SeededContent, TestCluster, check_moved,
-    eventually, meta, program_dir, until,
+    eventually, meta, meta_status, program_dir, until,
 };
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
@@ -27,6 +29,12 @@ const SERVERS: [(&str, &str); 5] = [
     ("blocks", "eggsblocks"),
     ("gc", "eggsgc"),
 ];
+
+/// A process of a mixed cluster must win at least so many shards by hand-over.
+const HANDED_OVER_MIN: usize = 16;
+
+/// The leader and the term of each shard, by its number.
+type ShardLeaders = BTreeMap<u8, (String, u64)>;
 
 /// A cluster whose servers are replaced one by one.
 struct RollingCluster {
@@ -71,6 +79,115 @@ fn servers_upgrade_and_downgrade_one_by_one_and_no_call_fails() -> Result<()> {
         upgraded.finish(&older, &newer)
     })?;
     upgraded.cluster.cli(&["fsck"])?.ok().map(drop)
+}
+
+#[test]
+#[ignore = "needs the programs of two versions: make upgrade-test"]
+fn two_versions_hand_over_elect_replicate_and_send_checkpoints() -> Result<()> {
+    let older = folder_in("EGGS_OLDER_PROGRAMS")?;
+    let newer = folder_in("EGGS_NEWER_PROGRAMS")?;
+    let mixed = RollingCluster::start(&older)?;
+    let mut count = 0;
+    for (of_shard0, of_others) in [(&older, &newer), (&newer, &older)] {
+        println!("shard0 runs {}", of_shard0.display());
+        count = mixed.under_load(count, |mixed| {
+            mixed.programs.replace("eggsshard", of_others)?;
+            mixed.restart("shard1")?;
+            mixed.restart("shard2")?;
+            mixed.programs.replace("eggsshard", of_shard0)?;
+            mixed.restart("shard0")?;
+            mixed.programs.replace("eggsshard", of_others)?;
+            mixed.check_hand_over()?;
+            mixed.check_elections()?;
+            mixed.check_checkpoint()
+        })?;
+    }
+    Ok(())
+}
+
+/// The steps of a cluster in which `shard0` has another version than `shard1` and `shard2`. Each
+/// shard prefers the process whose number is its own number modulo three.
+impl RollingCluster {
+    /// Fails while a shard has no leader.
+    fn shard_leaders(&self) -> Result<ShardLeaders> {
+        let status = meta_status(&self.cluster)?;
+        let mut leaders = ShardLeaders::new();
+        for group in status["groups"].as_array().context("groups")? {
+            let name = group["group"].as_str().context("a name")?;
+            if let Some(number) = name.strip_prefix("shard-") {
+                let leader = group["leader"]
+                    .as_str()
+                    .with_context(|| format!("{name} has no leader"))?;
+                let term = group["term"].as_u64().context("a term")?;
+                leaders.insert(number.parse()?, (leader.to_owned(), term));
+            }
+        }
+        Ok(leaders)
+    }
+
+    /// `shard0` has just restarted, and the other version hands its shards back.
+    fn check_hand_over(&self) -> Result<()> {
+        let before = eventually(BOUND, || self.shard_leaders())?;
+        let terms_taken: Vec<u64> = eventually(BOUND, || {
+            let now = self.shard_leaders()?;
+            let moved = before.values().zip(now.values());
+            let moved = moved.filter(|(old, new)| old.0 != "shard0" && new.0 == "shard0");
+            let terms: Vec<u64> = moved.map(|(old, new)| new.1 - old.1).collect();
+            ensure!(
+                terms.len() >= HANDED_OVER_MIN,
+                "shard0 got {} shards back",
+                terms.len()
+            );
+            Ok(terms)
+        })?;
+        // A hand-over takes one term. If it fails, an election follows, which any replica may win.
+        let direct = terms_taken.iter().filter(|terms| **terms == 1).count();
+        ensure!(
+            direct * 4 >= terms_taken.len() * 3,
+            "hand-overs took {terms_taken:?} terms"
+        );
+        Ok(())
+    }
+
+    /// Kills `shard1`. Each of the two that are left must win some of its shards, which takes the
+    /// vote of the other version.
+    fn check_elections(&self) -> Result<()> {
+        let orphans: Vec<u8> = eventually(BOUND, || {
+            let mut leaders = self.shard_leaders()?;
+            ensure!(
+                leaders[&0].0 == "shard0",
+                "shard0 does not lead the first shard"
+            );
+            leaders.retain(|shard, (leader, _)| shard % 3 == 1 && leader == "shard1");
+            ensure!(leaders.len() >= HANDED_OVER_MIN, "shard1 leads {leaders:?}");
+            Ok(leaders.into_keys().collect())
+        })?;
+        self.cluster.eggsrun(&["kill", "shard1"])?.ok()?;
+        let leaders = eventually(BOUND, || self.shard_leaders())?;
+        for winner in ["shard0", "shard2"] {
+            let has_won = orphans.iter().any(|shard| leaders[shard].0 == winner);
+            ensure!(has_won, "{winner} has won none of {orphans:?}: {leaders:?}");
+        }
+        Ok(())
+    }
+
+    /// While `shard1` is down, each change needs both versions. When it returns, the log of the
+    /// first shard is purged, and `shard0` has to send a checkpoint.
+    fn check_checkpoint(&self) -> Result<()> {
+        let log = self.cluster.dir().join("log/shard0.log");
+        let count_sent = || -> Result<usize> {
+            let sent = "has installed the state group=shard-000 peer=shard1";
+            Ok(fs::read_to_string(&log)?.matches(sent).count())
+        };
+        let before = count_sent()?;
+        let writing = async { outrun_log(&self.cluster.client().await?).await };
+        tokio::runtime::Runtime::new()?.block_on(writing)?;
+        self.cluster.eggsrun(&["start", "shard1"])?.ok()?;
+        eventually(BOUND, || {
+            ensure!(count_sent()? > before, "shard0 has sent no checkpoint");
+            meta(&self.cluster, &["status"])?.ok().map(drop)
+        })
+    }
 }
 
 impl RollingCluster {

@@ -60,6 +60,9 @@ pub struct RunArgs {
     /// Which replicas answer reads: `leader` or `any`.
     #[arg(long, default_value_t = ReadFrom::Leader)]
     pub read_from: ReadFrom,
+    /// Mix two versions: some servers are those of this folder.
+    #[arg(long, value_name = "FOLDER", value_parser = |path: &str| std::fs::canonicalize(path))]
+    pub older_programs: Option<PathBuf>,
     /// Keep histories and reports of all runs in this directory. By default, only violated runs are
     /// kept, in ./eggstests-out.
     #[arg(long)]

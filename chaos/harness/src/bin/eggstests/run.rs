@@ -66,7 +66,7 @@ pub fn run(args: &RunArgs) -> Result<u8> {
                     read_from: args.read_from,
                     out: scratch.path().to_path_buf(),
                 };
-                match one(&plan, &mut signals).await? {
+                match one(args, &plan, &mut signals).await? {
                     Some(report) => {
                         let kept = keep(args, &plan, &report)?;
                         print(args, &plan, &report, kept.as_deref());
@@ -81,7 +81,11 @@ pub fn run(args: &RunArgs) -> Result<u8> {
 }
 
 /// One run with its own cluster. `None` if a signal ended it.
-async fn one(plan: &ChaosPlan, signals: &mut StopSignals) -> Result<Option<ChaosReport>> {
+async fn one(
+    args: &RunArgs,
+    plan: &ChaosPlan,
+    signals: &mut StopSignals,
+) -> Result<Option<ChaosReport>> {
     let say = |text: &str| tell(plan, text);
     say("starting a cluster");
     // Signals are handled only after the start, because a half-started cluster cannot be stopped.
@@ -91,7 +95,10 @@ async fn one(plan: &ChaosPlan, signals: &mut StopSignals) -> Result<Option<Chaos
     };
     let interposer = Interposer::start_in(
         &tokio::runtime::Handle::current(),
-        InterposerOptions::of(&plan.nemesis),
+        InterposerOptions {
+            older_programs: args.older_programs.clone(),
+            ..InterposerOptions::of(&plan.nemesis)
+        },
     )?;
     let programs = interposer.programs();
     let cluster = tokio::task::spawn_blocking(move || TestCluster::start_in(programs, options));
@@ -203,8 +210,12 @@ fn print(args: &RunArgs, plan: &ChaosPlan, report: &ChaosReport, kept: Option<&P
         println!("    history and report: {}", dir.display());
     }
     if report.outcome == HistoryOutcome::Violated {
+        let older = args.older_programs.as_ref();
+        let older = older.map_or_else(String::new, |dir| {
+            format!(" --older-programs {}", dir.display())
+        });
         println!(
-            "    repeat: eggstests run --workload {} --nemesis {} --time {} --seed {} --workers {} --read-from {}",
+            "    repeat: eggstests run --workload {} --nemesis {} --time {} --seed {} --workers {} --read-from {}{older}",
             plan.workload, plan.nemesis, plan.seconds, plan.seed, plan.workers, plan.read_from
         );
     }
