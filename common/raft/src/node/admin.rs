@@ -130,7 +130,7 @@ fn change_reply(changed: Result<(), ChangeError>) -> CallResult<MetaReply> {
 
 fn decided_voters(group: &Group) -> Option<GroupMembers> {
     let members = group.members();
-    if members.is_joint() || members.voters.is_empty() {
+    if members.is_joint || members.voters.is_empty() {
         return None;
     }
     Some(GroupMembers {
@@ -158,7 +158,7 @@ fn describe_replica(group: &Group) -> ReplicaInfo {
         last_log: status.last_log.unwrap_or(0),
         applied: status.applied.unwrap_or(0),
         version: status.members.version.unwrap_or(0),
-        changing: status.members.is_joint(),
+        changing: status.members.is_joint,
         progress: progress.collect(),
         voters: status.members.voters.into_iter().collect(),
         learners: status.members.learners.into_iter().collect(),

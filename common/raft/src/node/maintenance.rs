@@ -189,7 +189,7 @@ impl LogMaintenance {
 
 /// Finishes a joint configuration that an earlier leader left behind.
 fn finish_voter_change(group: &Group) {
-    if group.members().is_joint() {
+    if group.members().is_joint {
         let group = group.clone();
         tokio::spawn(async move {
             let deadline = std::time::Instant::now() + UP_TO_DATE_FOR;

@@ -216,6 +216,7 @@ mod tests {
             version: Some(version),
             voters: nodes(voters),
             target: nodes(voters),
+            is_joint: false,
             learners: nodes(learners),
         }
     }

@@ -465,7 +465,7 @@ async fn peace(
 fn agree(world: &World, group: u16, stats: &mut Stats) -> Result<(), String> {
     let leader = world.leader(group).ok_or("no leader")?;
     let status = leader.status();
-    if status.members.is_joint() {
+    if status.members.is_joint {
         return Err("the members are still changing".into());
     }
     let expected = leader.read_local(list);

@@ -72,7 +72,7 @@ async fn retry_finishes_a_change_after_a_leader_crash() {
             eventually("whole or nothing", async || {
                 let leader = cluster.leader(0).await;
                 let members = cluster.group(leader, 0).status().members;
-                (!members.is_joint()).then_some(())
+                (!members.is_joint).then_some(())
             })
             .await;
         }

@@ -31,23 +31,22 @@ pub struct Members {
     pub target: BTreeSet<NodeId>,
     /// Members that receive the log and do not vote.
     pub learners: BTreeSet<NodeId>,
+    /// True if a change of voters is in progress. If it only adds one, `voters` equals `target`.
+    pub is_joint: bool,
 }
 
 impl Members {
-    /// True if a change of voters is in progress.
-    pub fn is_joint(&self) -> bool {
-        self.voters != self.target
-    }
-
     pub(crate) fn from_stored(stored: &StoredMembership) -> Self {
         let nodes = |ids: &mut dyn Iterator<Item = u64>| ids.filter_map(NodeId::from_u64).collect();
         let voters: BTreeSet<NodeId> = nodes(&mut stored.voter_ids());
-        let target = stored.membership().get_joint_config().last();
+        let sets = stored.membership().get_joint_config();
+        let target = sets.last();
         Self {
             version: stored.log_id().as_ref().map(crate::types::LogId::index),
             learners: nodes(&mut stored.membership().non_write_voter_ids()),
             target: target.map_or_else(BTreeSet::new, |last| nodes(&mut last.iter().copied())),
             voters,
+            is_joint: sets.len() > 1,
         }
     }
 }
@@ -140,13 +139,11 @@ impl ChangeContext {
 
     pub(crate) fn decide_step(&self, change: MemberStep) -> Result<ChangeStep, ChangeError> {
         let members = &self.members;
-        if members.is_joint() && !matches!(change, MemberStep::Settle) {
+        if members.is_joint && !matches!(change, MemberStep::Settle) {
             return Err(ChangeError::Busy);
         }
         match change {
-            MemberStep::Settle if members.is_joint() => {
-                Ok(ChangeStep::Vote(members.target.clone()))
-            }
+            MemberStep::Settle if members.is_joint => Ok(ChangeStep::Vote(members.target.clone())),
             MemberStep::Settle => Ok(ChangeStep::Done),
             MemberStep::AddLearner(node) => {
                 if members.voters.contains(&node) || members.learners.contains(&node) {

@@ -27,6 +27,7 @@ fn change_context(voters: &[u32], learners: &[u32]) -> ChangeContext {
             voters: nodes(voters),
             target: nodes(voters),
             learners: nodes(learners),
+            is_joint: false,
         },
         last_log: 100,
         progress: all.map(|index| (node(*index), fine)).collect(),
@@ -85,6 +86,7 @@ fn learner_is_promoted_only_when_up_to_date() {
 fn one_change_at_a_time_and_an_interrupted_one_is_finished() {
     let mut joint = change_context(&[0, 1, 2, 3], &[]);
     joint.members.target = nodes(&[0, 1, 3]);
+    joint.members.is_joint = true;
     for change in [
         MemberStep::AddLearner(node(9)),
         MemberStep::Remove(node(1)),
@@ -178,4 +180,17 @@ fn replacement_keeps_the_other_preferred_leaders() {
     assert_eq!(leads(&[0, 2, 3]), [0, 3, 2, 0, 3, 2]);
     assert_eq!(leads(&[7]), [7; 6]);
     assert_eq!(preferred_leader(1, &BTreeSet::new()), None);
+}
+
+#[test]
+fn new_leader_finishes_a_change_that_only_adds_a_voter() {
+    let numbers = |indexes| nodes(indexes).into_iter().map(NodeId::get).collect();
+    let sets = vec![numbers(&[0, 1, 2]), numbers(&[0, 1, 2, 3])];
+    let joint = crate::types::Membership::new_with_defaults(sets, []);
+    let context = ChangeContext {
+        members: Members::from_stored(&StoredMembership::new(None, joint)),
+        ..change_context(&[0, 1, 2, 3], &[])
+    };
+    let step = context.decide_step(MemberStep::Settle);
+    assert_eq!(step, Ok(ChangeStep::Vote(nodes(&[0, 1, 2, 3]))));
 }
