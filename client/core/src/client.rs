@@ -7,6 +7,7 @@ use std::time::Duration;
 use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::{ClusterMap, QuotaRule, RequestId};
 use eggs_rpc::{ClientLimits, HostAddress};
+use futures::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
@@ -76,27 +77,29 @@ impl Client {
     /// # Errors
     /// `NotFound` if the identity has no root named [`ClientConfig::root`]. Also the
     /// [common errors](crate#errors). A retry is safe.
-    pub async fn connect(config: ClientConfig) -> Result<Self, ClientError> {
-        if config
-            .registry
-            .iter()
-            .all(|it| it.choose_address().is_none())
-        {
-            let names = config.registry.clone();
-            let found = tokio::task::spawn_blocking(move || HostAddress::resolve_any(&names))
-                .await
-                .map_err(|_| ClientError::shutting_down())?;
-            found.map_err(|error| ClientError::Unreachable {
-                what: "the registry".into(),
-                cause: error.to_string(),
-            })?;
-        }
-        let client = Self::unconnected(config)?;
-        let inner = &client.inner;
-        let timeout = inner.config.connect_timeout;
-        inner.cluster.refresh_map(timeout).await?;
-        client.start_upkeep().await;
-        Ok(client)
+    pub fn connect(config: ClientConfig) -> BoxFuture<'static, Result<Self, ClientError>> {
+        Box::pin(async move {
+            if config
+                .registry
+                .iter()
+                .all(|it| it.choose_address().is_none())
+            {
+                let names = config.registry.clone();
+                let found = tokio::task::spawn_blocking(move || HostAddress::resolve_any(&names))
+                    .await
+                    .map_err(|_| ClientError::shutting_down())?;
+                found.map_err(|error| ClientError::Unreachable {
+                    what: "the registry".into(),
+                    cause: error.to_string(),
+                })?;
+            }
+            let client = Self::unconnected(config)?;
+            let inner = &client.inner;
+            let timeout = inner.config.connect_timeout;
+            inner.cluster.refresh_map(timeout).await?;
+            client.start_upkeep().await;
+            Ok(client)
+        })
     }
 
     /// Like [`Client::connect`], but also succeeds if the cluster does not answer. Later calls then
@@ -104,15 +107,17 @@ impl Client {
     ///
     /// # Errors
     /// `NotFound` if the identity has no root named [`ClientConfig::root`]. A retry does not help.
-    pub async fn connect_anyway(config: ClientConfig) -> Result<Self, ClientError> {
-        let client = Self::unconnected(config)?;
-        let inner = &client.inner;
-        let timeout = inner.config.connect_timeout;
-        if let Err(error) = inner.cluster.refresh_map(timeout).await {
-            tracing::warn!(%error, "the cluster does not answer; each request tries again");
-        }
-        client.start_upkeep().await;
-        Ok(client)
+    pub fn connect_anyway(config: ClientConfig) -> BoxFuture<'static, Result<Self, ClientError>> {
+        Box::pin(async move {
+            let client = Self::unconnected(config)?;
+            let inner = &client.inner;
+            let timeout = inner.config.connect_timeout;
+            if let Err(error) = inner.cluster.refresh_map(timeout).await {
+                tracing::warn!(%error, "the cluster does not answer; each request tries again");
+            }
+            client.start_upkeep().await;
+            Ok(client)
+        })
     }
 
     fn unconnected(config: ClientConfig) -> Result<Self, ClientError> {

@@ -14,6 +14,7 @@ use eggs_client::{
     Attributes, ClientError, FileTime, InodeId, Name, NameScope, NewAttributes, Refusal,
     RemovalCondition, SortedEntry, SortedListing,
 };
+use futures::future::BoxFuture;
 
 use crate::object_error::{is_missing_path, key_error};
 use crate::properties::xattr_name;
@@ -204,32 +205,34 @@ impl ObjectTree {
     /// Removes the directory that has the name of a key, and the directories in it. Returns false
     /// if the name is no directory. Fails with `InTheWay` if it holds a file, a stored key, a
     /// version, a snapshot or more than 100,000 directories.
-    pub(crate) async fn make_room(
-        &self,
+    pub(crate) fn make_room<'a>(
+        &'a self,
         dir: InodeId,
-        key: &ObjectKey,
-    ) -> Result<bool, ObjectError> {
-        let top = match self.client.lookup(dir, key.name()).await {
-            Err(error) if error.is_not_found() => return Ok(true),
-            found => found.map_err(key_error(key))?.inode,
-        };
-        if !top.is_directory() {
-            return Ok(false);
-        }
-        if top.is_read_only() {
-            return Err(key_error(key)(Refusal::ReadOnly.into()));
-        }
-        let tree = self.subtree(key).await?;
-        let versioning = tree.versioning.or(self.versioning);
-        let tree = Self { versioning, ..tree };
-        if tree.has_versions().await? {
-            return Err(key.in_the_way());
-        }
-        let found = vec![(dir, key.name().clone(), top)];
-        match self.remove_empty(found).await.map_err(key_error(key))? {
-            true => Ok(true),
-            false => Err(key.in_the_way()),
-        }
+        key: &'a ObjectKey,
+    ) -> BoxFuture<'a, Result<bool, ObjectError>> {
+        Box::pin(async move {
+            let top = match self.client.lookup(dir, key.name()).await {
+                Err(error) if error.is_not_found() => return Ok(true),
+                found => found.map_err(key_error(key))?.inode,
+            };
+            if !top.is_directory() {
+                return Ok(false);
+            }
+            if top.is_read_only() {
+                return Err(key_error(key)(Refusal::ReadOnly.into()));
+            }
+            let tree = self.subtree(key).await?;
+            let versioning = tree.versioning.or(self.versioning);
+            let tree = Self { versioning, ..tree };
+            if tree.has_versions().await? {
+                return Err(key.in_the_way());
+            }
+            let found = vec![(dir, key.name().clone(), top)];
+            match self.remove_empty(found).await.map_err(key_error(key))? {
+                true => Ok(true),
+                false => Err(key.in_the_way()),
+            }
+        })
     }
 
     async fn has_versions(&self) -> Result<bool, ObjectError> {

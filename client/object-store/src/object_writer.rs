@@ -6,7 +6,7 @@ use eggs_client::{
     AttributeChange, ClientError, FileWriter, InodeId, Publication, PublishTarget, Published,
     Refusal, Replace, Xattr, XattrMode,
 };
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 
 use crate::directories::RACES_MAX;
 use crate::object_error::{is_missing_path, key_error};
@@ -187,19 +187,24 @@ impl ObjectWriter {
     /// `Exists` or `Changed` if the condition fails; the caller may then try another one. Also the
     /// [common errors](crate#errors). After a time-out, a retry may store a second version, or fail
     /// its condition because the first attempt succeeded.
-    pub async fn finish(&mut self, condition: PutCondition) -> Result<FoundObject, ObjectError> {
-        for _ in 0..RACES_MAX {
-            let finished = match self.key.is_directory() {
-                true => self.mark_directory(condition).await?,
-                false => self.try_publish(condition).await?,
-            };
-            if let Some(object) = finished {
-                self.tree.discard_older_nulls(&self.key).await?;
-                return Ok(object);
+    pub fn finish(
+        &mut self,
+        condition: PutCondition,
+    ) -> BoxFuture<'_, Result<FoundObject, ObjectError>> {
+        Box::pin(async move {
+            for _ in 0..RACES_MAX {
+                let finished = match self.key.is_directory() {
+                    true => self.mark_directory(condition).await?,
+                    false => self.try_publish(condition).await?,
+                };
+                if let Some(object) = finished {
+                    self.tree.discard_older_nulls(&self.key).await?;
+                    return Ok(object);
+                }
+                self.follow_directory().await?;
             }
-            self.follow_directory().await?;
-        }
-        Err(self.tree.contention_error(&self.key).await)
+            Err(self.tree.contention_error(&self.key).await)
+        })
     }
 
     /// Returns `None` if the directory is gone, or a directory was in the way and is gone now.

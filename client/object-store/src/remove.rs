@@ -4,6 +4,7 @@ use eggs_client::{
     AttributeChange, ClientError, CommitTurn, ContentStamp, DiscardVersion, ExpectedFile, InodeId,
     MarkDeleted, MarkerKind, NewTime, Refusal, Replace, Time, UnlinkFile,
 };
+use futures::future::BoxFuture;
 
 use crate::directories::{IMPLICIT, RACES_MAX};
 use crate::history::HistoryEntry;
@@ -81,44 +82,46 @@ impl ObjectTree {
     /// # Errors
     /// `Changed` if versioning is off and the key has another object by now. Also the
     /// [common errors](crate#errors). A retry is safe.
-    pub async fn delete_version(
-        &self,
-        key: &ObjectKey,
-        version: &KeyVersion,
-    ) -> Result<(), ObjectError> {
-        let inode = match (version, self.versioning) {
-            (KeyVersion::Object(object), Versioning::Off) => {
-                return ignore_not_found(self.unlink_object(key, expect_content(object)).await);
+    pub fn delete_version<'a>(
+        &'a self,
+        key: &'a ObjectKey,
+        version: &'a KeyVersion,
+    ) -> BoxFuture<'a, Result<(), ObjectError>> {
+        Box::pin(async move {
+            let inode = match (version, self.versioning) {
+                (KeyVersion::Object(object), Versioning::Off) => {
+                    return ignore_not_found(self.unlink_object(key, expect_content(object)).await);
+                }
+                (KeyVersion::Object(_), _) if key.is_directory() => {
+                    return self.unmark_directory(key).await;
+                }
+                (KeyVersion::Object(object), _) => object.inode,
+                (KeyVersion::Marker { id, inode, .. }, _) => match id {
+                    VersionId::Absence(_) => return self.restore_deleted(key, *inode).await,
+                    VersionId::Null | VersionId::Content(_) | VersionId::Marker(_) => *inode,
+                },
+            };
+            let dir = self.find_directory(key.directories()).await;
+            let Some(dir) = dir.map_err(key_error(key))? else {
+                return Ok(());
+            };
+            // A key that a mount has deleted has no marker that would stop the shard from restoring.
+            let since = match self.is_absence_above(key, inode).await? {
+                true => Time(u64::MAX),
+                false => self.versioning.since(),
+            };
+            let change = DiscardVersion {
+                dir,
+                name: key.name().clone(),
+                inode,
+                since,
+            };
+            match self.client.discard_version(change).await {
+                // Another client has deleted it.
+                Err(ClientError::Refused(Refusal::NoVersion | Refusal::NotFound)) => Ok(()),
+                discarded => discarded.map_err(key_error(key)),
             }
-            (KeyVersion::Object(_), _) if key.is_directory() => {
-                return self.unmark_directory(key).await;
-            }
-            (KeyVersion::Object(object), _) => object.inode,
-            (KeyVersion::Marker { id, inode, .. }, _) => match id {
-                VersionId::Absence(_) => return self.restore_deleted(key, *inode).await,
-                VersionId::Null | VersionId::Content(_) | VersionId::Marker(_) => *inode,
-            },
-        };
-        let dir = self.find_directory(key.directories()).await;
-        let Some(dir) = dir.map_err(key_error(key))? else {
-            return Ok(());
-        };
-        // A key that a mount has deleted has no marker that would stop the shard from restoring.
-        let since = match self.is_absence_above(key, inode).await? {
-            true => Time(u64::MAX),
-            false => self.versioning.since(),
-        };
-        let change = DiscardVersion {
-            dir,
-            name: key.name().clone(),
-            inode,
-            since,
-        };
-        match self.client.discard_version(change).await {
-            // Another client has deleted it.
-            Err(ClientError::Refused(Refusal::NoVersion | Refusal::NotFound)) => Ok(()),
-            discarded => discarded.map_err(key_error(key)),
-        }
+        })
     }
 
     /// Returns true if this file is the newest version of a key, and was deleted outside of S3.

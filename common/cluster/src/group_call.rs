@@ -13,6 +13,7 @@ use eggs_proto::{
 };
 use eggs_rpc::RpcError;
 use eggs_trace::{fallible_step, note_event};
+use futures::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -85,7 +86,6 @@ impl GroupCall {
 pub(crate) enum AttemptFailure {
     Rpc(RpcError),
     Call(CallError),
-    Undecodable,
 }
 
 impl ClusterClient {
@@ -98,95 +98,106 @@ impl ClusterClient {
         deadline: Deadline,
     ) -> Result<T, GroupError> {
         let name = || format!("{} {}", call.group, call.name);
-        fallible_step(name, self.call_until_decided(call, deadline)).await
+        let calling = async {
+            let reply = self.call_until_decided(call, deadline).await?;
+            match decode::<CallResult<T>>(&reply) {
+                Ok(Ok(answer)) => Ok(answer),
+                Ok(Err(_)) | Err(_) => Err(GroupError::Protocol {
+                    what: call.group_name(),
+                }),
+            }
+        };
+        fallible_step(name, calling).await
     }
 
-    async fn call_until_decided<T: DeserializeOwned>(
-        &self,
-        call: &GroupCall,
+    /// Returns the encoded reply, so that one copy of this code serves all types of replies.
+    fn call_until_decided<'a>(
+        &'a self,
+        call: &'a GroupCall,
         mut deadline: Deadline,
-    ) -> Result<T, GroupError> {
-        if call.group != GroupId::REGISTRY {
-            deadline = self.pace_request(deadline).await;
-            self.refresh_if_stale();
-        }
-        let mut route = ReplicaOrder::new(match call.replica {
-            ReplicaChoice::Leader => rand::random::<u16>().into(),
-            ReplicaChoice::AnyReplica(turn) => turn,
-        });
-        let mut backoff = Backoff::new();
-        let mut last: Option<AttemptFailure> = None;
-        let mut rejections = 0;
-        loop {
-            let Some(timeout) = deadline.attempt_timeout(call.attempt) else {
-                return Err(deadline_error(call, last));
-            };
-            let targets = self.targets_of(call.group);
-            let (first, willing) = match call.replica {
-                ReplicaChoice::Leader => (self.leader_of(call.group), None),
-                // A follower has named the leader, which alone can recall a draft.
-                ReplicaChoice::AnyReplica(_) if route.follows_hint() => (None, None),
-                ReplicaChoice::AnyReplica(_) => (
-                    None,
-                    Some(self.state.replica_health.filter_healthy(targets.clone())),
-                ),
-            };
-            let chosen = route.choose_replica(willing.as_deref().unwrap_or(&targets), first);
-            let Some(target) = chosen else {
-                self.refresh_suspect_map(call);
-                if !backoff.pause(deadline).await {
+    ) -> BoxFuture<'a, Result<Bytes, GroupError>> {
+        Box::pin(async move {
+            if call.group != GroupId::REGISTRY {
+                deadline = self.pace_request(deadline).await;
+                self.refresh_if_stale();
+            }
+            let mut route = ReplicaOrder::new(match call.replica {
+                ReplicaChoice::Leader => rand::random::<u16>().into(),
+                ReplicaChoice::AnyReplica(turn) => turn,
+            });
+            let mut backoff = Backoff::new();
+            let mut last: Option<AttemptFailure> = None;
+            let mut rejections = 0;
+            loop {
+                let Some(timeout) = deadline.attempt_timeout(call.attempt) else {
+                    return Err(deadline_error(call, last));
+                };
+                let targets = self.targets_of(call.group);
+                let (first, willing) = match call.replica {
+                    ReplicaChoice::Leader => (self.leader_of(call.group), None),
+                    // A follower has named the leader, which alone can recall a draft.
+                    ReplicaChoice::AnyReplica(_) if route.follows_hint() => (None, None),
+                    ReplicaChoice::AnyReplica(_) => (
+                        None,
+                        Some(self.state.replica_health.filter_healthy(targets.clone())),
+                    ),
+                };
+                let chosen = route.choose_replica(willing.as_deref().unwrap_or(&targets), first);
+                let Some(target) = chosen else {
+                    self.refresh_suspect_map(call);
+                    if !backoff.pause(deadline).await {
+                        return Err(deadline_error(call, last));
+                    }
+                    continue;
+                };
+                let failure = match self.try_call(call, target, timeout).await {
+                    Ok(answer) => {
+                        if call.replica == ReplicaChoice::Leader {
+                            self.state.leaders.set(call.group, target.node);
+                        }
+                        return Ok(answer);
+                    }
+                    Err(failure) => failure,
+                };
+                let next = match &failure {
+                    // Another cluster's process may have taken over the address of a replica.
+                    AttemptFailure::Rpc(error)
+                        if !error.is_retryable() && rejections + 1 < targets.len() =>
+                    {
+                        rejections += 1;
+                        NextAttempt::ElsewhereWithNewMap
+                    }
+                    AttemptFailure::Rpc(error) => routing::after_rpc_error(error),
+                    AttemptFailure::Call(error) => routing::after_call_error(error, target.node),
+                };
+                self.note_failure(call, target, next);
+                match next {
+                    NextAttempt::GiveUp => return Err(permanent_error(call.group_name(), failure)),
+                    NextAttempt::ElsewhereWithNewMap => self.refresh_suspect_map(call),
+                    NextAttempt::Elsewhere => {}
+                    // The new leader joined the group after this map was made.
+                    NextAttempt::Named(node) if targets.iter().all(|t| t.node != Some(node)) => {
+                        self.refresh_suspect_map(call);
+                    }
+                    NextAttempt::Named(_) | NextAttempt::Again => {}
+                }
+                tracing::debug!(group = %call.group, ?next, cause = %describe_failure(&failure), "retrying");
+                let locked = matches!(
+                    failure,
+                    AttemptFailure::Call(CallError::Refused(Refusal::Locked))
+                );
+                if locked {
+                    return Err(Refusal::Locked.into());
+                }
+                note_event(|| format!("try again: {}", describe_failure(&failure)));
+                last = Some(failure);
+                if route.record_attempt(next, target) == RetryPause::Yes
+                    && !backoff.pause(deadline).await
+                {
                     return Err(deadline_error(call, last));
                 }
-                continue;
-            };
-            let failure = match self.try_call(call, target, timeout).await {
-                Ok(answer) => {
-                    if call.replica == ReplicaChoice::Leader {
-                        self.state.leaders.set(call.group, target.node);
-                    }
-                    return Ok(answer);
-                }
-                Err(failure) => failure,
-            };
-            let next = match &failure {
-                // Another cluster's process may have taken over the address of a replica.
-                AttemptFailure::Rpc(error)
-                    if !error.is_retryable() && rejections + 1 < targets.len() =>
-                {
-                    rejections += 1;
-                    NextAttempt::ElsewhereWithNewMap
-                }
-                AttemptFailure::Rpc(error) => routing::after_rpc_error(error),
-                AttemptFailure::Call(error) => routing::after_call_error(error, target.node),
-                AttemptFailure::Undecodable => NextAttempt::GiveUp,
-            };
-            self.note_failure(call, target, next);
-            match next {
-                NextAttempt::GiveUp => return Err(permanent_error(call.group_name(), failure)),
-                NextAttempt::ElsewhereWithNewMap => self.refresh_suspect_map(call),
-                NextAttempt::Elsewhere => {}
-                // The new leader joined the group after this map was made.
-                NextAttempt::Named(node) if targets.iter().all(|t| t.node != Some(node)) => {
-                    self.refresh_suspect_map(call);
-                }
-                NextAttempt::Named(_) | NextAttempt::Again => {}
             }
-            tracing::debug!(group = %call.group, ?next, cause = %describe_failure(&failure), "retrying");
-            let locked = matches!(
-                failure,
-                AttemptFailure::Call(CallError::Refused(Refusal::Locked))
-            );
-            if locked {
-                return Err(Refusal::Locked.into());
-            }
-            note_event(|| format!("try again: {}", describe_failure(&failure)));
-            last = Some(failure);
-            if route.record_attempt(next, target) == RetryPause::Yes
-                && !backoff.pause(deadline).await
-            {
-                return Err(deadline_error(call, last));
-            }
-        }
+        })
     }
 
     /// Forgets the leader, or avoids the replica for reads, after it failed to answer.
@@ -239,18 +250,22 @@ impl ClusterClient {
         known.or_else(|| hint(&self.map()))
     }
 
-    async fn try_call<T: DeserializeOwned>(
+    /// Asks one replica once. Returns its encoded reply, unless that is an error.
+    async fn try_call(
         &self,
         call: &GroupCall,
         target: ReplicaAddress,
         timeout: Duration,
-    ) -> Result<T, AttemptFailure> {
+    ) -> Result<Bytes, AttemptFailure> {
         let body = call.body.clone();
         let (kind, none) = (call.kind, Bytes::new());
         let reply = self.rpc().call(target.address, kind, timeout, body, none);
         let reply = reply.await.map_err(AttemptFailure::Rpc)?;
-        let result: CallResult<T> = decode(&reply.body).map_err(|_| AttemptFailure::Undecodable)?;
-        result.map_err(AttemptFailure::Call)
+        // An error has the same bytes for each type of reply.
+        match decode::<CallResult<()>>(&reply.body) {
+            Ok(Err(error)) => Err(AttemptFailure::Call(error)),
+            Ok(Ok(())) | Err(_) => Ok(reply.body),
+        }
     }
 }
 
@@ -258,7 +273,6 @@ fn describe_failure(failure: &AttemptFailure) -> String {
     match failure {
         AttemptFailure::Rpc(error) => error.to_string(),
         AttemptFailure::Call(error) => error.to_string(),
-        AttemptFailure::Undecodable => "cannot decode the reply".to_owned(),
     }
 }
 
@@ -277,7 +291,7 @@ pub(crate) fn permanent_error(what: String, failure: AttemptFailure) -> GroupErr
                 cause: describe_failure(&failure),
             }
         }
-        AttemptFailure::Call(_) | AttemptFailure::Undecodable => GroupError::Protocol { what },
+        AttemptFailure::Call(_) => GroupError::Protocol { what },
     }
 }
 

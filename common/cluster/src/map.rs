@@ -19,6 +19,7 @@ use eggs_proto::{
     ClusterMap, DiskId, DiskInfo, DiskKey, DiskState, Epoch, GroupId, MapPart, MostFree,
     NAMED_ENTRIES_MAX, ProcessRole,
 };
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -268,51 +269,55 @@ impl ClusterClient {
     }
 
     /// Fetches the successor of `base`. That is the whole map if `base` is empty.
-    async fn fetch_newer(
+    fn fetch_newer(
         &self,
         base: Arc<ClusterMap>,
         fills: FillInterest,
         reason: RefreshReason,
         timeout: Duration,
-    ) -> Result<(), GroupError> {
-        let cache = &self.state.map;
-        let known = (base.epoch != Epoch::default()).then_some(base.epoch);
-        let known_fills = (fills == FillInterest::All).then_some(base.fill_epoch);
-        let request = GetMap {
-            known,
-            known_fills,
-            is_poll: matches!(reason, RefreshReason::MapAge),
-        };
-        let newer = match self.ask_any_replica(request, timeout).await? {
-            RegistryReply::Unchanged => None,
-            RegistryReply::Map(map) => Some(Box::pin(self.complete_map(map, timeout)).await?),
-            // Each map has the version of its own content. So one that overwrites a concurrent
-            // refresh only makes the next refresh repeat some changes.
-            RegistryReply::MapChanges(changes) => self.map().is_older_than(&changes).then(|| {
-                let mut map = Arc::unwrap_or_clone(base);
-                map.apply_changes(changes);
-                map
-            }),
-            _other => {
-                let what = GroupId::REGISTRY.to_string();
-                return Err(GroupError::Protocol { what });
+    ) -> BoxFuture<'_, Result<(), GroupError>> {
+        Box::pin(async move {
+            let cache = &self.state.map;
+            let known = (base.epoch != Epoch::default()).then_some(base.epoch);
+            let known_fills = (fills == FillInterest::All).then_some(base.fill_epoch);
+            let request = GetMap {
+                known,
+                known_fills,
+                is_poll: matches!(reason, RefreshReason::MapAge),
+            };
+            let newer = match self.ask_any_replica(request, timeout).await? {
+                RegistryReply::Unchanged => None,
+                RegistryReply::Map(map) => Some(Box::pin(self.complete_map(map, timeout)).await?),
+                // Each map has the version of its own content. So one that overwrites a concurrent
+                // refresh only makes the next refresh repeat some changes.
+                RegistryReply::MapChanges(changes) => {
+                    self.map().is_older_than(&changes).then(|| {
+                        let mut map = Arc::unwrap_or_clone(base);
+                        map.apply_changes(changes);
+                        map
+                    })
+                }
+                _other => {
+                    let what = GroupId::REGISTRY.to_string();
+                    return Err(GroupError::Protocol { what });
+                }
+            };
+            if cache.keys == KeyFetching::Enabled {
+                let view = self.known_cluster();
+                // The keys come first, so that a shard never sees a new disk without its key.
+                let missing = view.missing_keys(newer.as_ref().unwrap_or(&view.map));
+                match self.fetch_keys(&missing, timeout).await {
+                    Ok(keys) if keys.is_empty() => {}
+                    Ok(keys) => cache.add_keys(&keys),
+                    Err(error) => tracing::warn!(%error, "cannot fetch the keys of disks"),
+                }
             }
-        };
-        if cache.keys == KeyFetching::Enabled {
-            let view = self.known_cluster();
-            // The keys come first, so that a shard never sees a new disk without its key.
-            let missing = view.missing_keys(newer.as_ref().unwrap_or(&view.map));
-            match self.fetch_keys(&missing, timeout).await {
-                Ok(keys) if keys.is_empty() => {}
-                Ok(keys) => cache.add_keys(&keys),
-                Err(error) => tracing::warn!(%error, "cannot fetch the keys of disks"),
+            if let Some(map) = newer {
+                cache.store_map(map);
             }
-        }
-        if let Some(map) = newer {
-            cache.store_map(map);
-        }
-        cache.attempted.store(cache.now_ms(), Ordering::Relaxed);
-        Ok(())
+            cache.attempted.store(cache.now_ms(), Ordering::Relaxed);
+            Ok(())
+        })
     }
 
     /// Fetches all that a server enforces: the map with its quotas, settings and identities.

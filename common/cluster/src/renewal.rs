@@ -12,6 +12,7 @@ use bytes::Bytes;
 use eggs_proto::authority::{AuthorityReply, AuthorityRequest};
 use eggs_proto::{CallResult, GroupId, MessageKind, decode, encode};
 use eggs_rpc::{CertifiedKey, NewKey, next_tick};
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 
 use crate::group_call::{AttemptFailure, permanent_error};
@@ -212,21 +213,23 @@ impl ClusterClient {
     }
 
     /// Asks one process of the registry once.
-    pub async fn ask_authority(
-        &self,
+    pub fn ask_authority<'a>(
+        &'a self,
         address: SocketAddr,
-        request: &AuthorityRequest,
-    ) -> Result<AuthorityReply, GroupError> {
-        let failed = |failure| permanent_error(WHAT.to_owned(), failure);
-        let body = encode(request).into();
-        let reply = self
-            .rpc()
-            .call(address, MessageKind::Authority, ATTEMPT, body, Bytes::new());
-        let reply = reply
-            .await
-            .map_err(|error| failed(AttemptFailure::Rpc(error)))?;
-        let reply: CallResult<_> = decode(&reply.body).map_err(|_| unexpected_reply())?;
-        reply.map_err(|error| failed(AttemptFailure::Call(error)))
+        request: &'a AuthorityRequest,
+    ) -> BoxFuture<'a, Result<AuthorityReply, GroupError>> {
+        Box::pin(async move {
+            let failed = |failure| permanent_error(WHAT.to_owned(), failure);
+            let body = encode(request).into();
+            let reply =
+                self.rpc()
+                    .call(address, MessageKind::Authority, ATTEMPT, body, Bytes::new());
+            let reply = reply
+                .await
+                .map_err(|error| failed(AttemptFailure::Rpc(error)))?;
+            let reply: CallResult<_> = decode(&reply.body).map_err(|_| unexpected_reply())?;
+            reply.map_err(|error| failed(AttemptFailure::Call(error)))
+        })
     }
 }
 

@@ -23,7 +23,7 @@ use eggs_proto::{CallError, CallResult, NodeId, decode, encode};
 use eggs_raft::Node;
 use eggs_raft::lost_store::STORE;
 use eggs_rpc::{GenerationGate, next_tick};
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 
 use crate::{DataDirectory, HostError, NameBinding, ProcessIncarnation};
@@ -107,31 +107,36 @@ impl RecoveryAgent {
     }
 
     /// Answers a request. `node` is `None` until the replicas have started.
-    pub async fn answer_step(
-        &self,
-        node: Option<&Node>,
+    pub fn answer_step<'a>(
+        &'a self,
+        node: Option<&'a Node>,
         step: RecoveryStep,
-    ) -> CallResult<MetaReply> {
-        let stored = match (step, node) {
-            (RecoveryStep::Present { node, address }, _) => {
-                let address = address.parse().map_err(|_| CallError::Malformed)?;
-                let mut present = self.present.lock();
-                if present.len() < PRESENT_MAX || present.contains_key(&node) {
-                    present.insert(node, address);
+    ) -> BoxFuture<'a, CallResult<MetaReply>> {
+        Box::pin(async move {
+            let stored = match (step, node) {
+                (RecoveryStep::Present { node, address }, _) => {
+                    let address = address.parse().map_err(|_| CallError::Malformed)?;
+                    let mut present = self.present.lock();
+                    if present.len() < PRESENT_MAX || present.contains_key(&node) {
+                        present.insert(node, address);
+                    }
+                    Ok(())
                 }
-                Ok(())
-            }
-            (RecoveryStep::Survey | RecoveryStep::Prepare(_) | RecoveryStep::Finish(_), None) => {
-                return Err(CallError::NotHosted);
-            }
-            (RecoveryStep::Survey, Some(node)) => {
-                return Ok(MetaReply::Survey(self.survey_process(node).await));
-            }
-            (RecoveryStep::Prepare(plan), Some(_)) => self.prepare_plan(plan),
-            (RecoveryStep::Finish(generation), Some(_)) => self.finish_plan(generation),
-        };
-        stored.map_err(|error| CallError::Unavailable(error.to_string()))?;
-        Ok(MetaReply::Done)
+                (
+                    RecoveryStep::Survey | RecoveryStep::Prepare(_) | RecoveryStep::Finish(_),
+                    None,
+                ) => {
+                    return Err(CallError::NotHosted);
+                }
+                (RecoveryStep::Survey, Some(node)) => {
+                    return Ok(MetaReply::Survey(self.survey_process(node).await));
+                }
+                (RecoveryStep::Prepare(plan), Some(_)) => self.prepare_plan(plan),
+                (RecoveryStep::Finish(generation), Some(_)) => self.finish_plan(generation),
+            };
+            stored.map_err(|error| CallError::Unavailable(error.to_string()))?;
+            Ok(MetaReply::Done)
+        })
     }
 
     async fn survey_process(&self, node: &Node) -> ProcessSurvey {

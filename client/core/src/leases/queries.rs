@@ -6,6 +6,7 @@ use eggs_cluster::{Deadline, GroupCall};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{Dentry, LeaseRequest, ListEntry, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{Attributes, InodeId, LEASE_MS, Name};
+use futures::future::BoxFuture;
 
 use super::directory_cache::{
     DirectoryUse, KnownContent, NameState, QueryStamp, SentLeaseRequest, WantedLease,
@@ -206,56 +207,63 @@ impl Inner {
     }
 
     /// The same for directories of one shard, with one request.
-    async fn ensure_leases(&self, dirs: &[InodeId], used: DirectoryUse<'_>, deadline: Deadline) {
-        let (asked, mut wanted) = (boot_time(), Vec::new());
-        let (client, recall_owner) = {
-            let mut state = self.leases.0.lock();
-            for &dir in dirs.iter().filter(|dir| !dir.is_read_only()) {
-                wanted.extend(state.cache.record_use(asked, dir, used).map(|it| (dir, it)));
-            }
-            if let [(dir, WantedLease { known: 1.., .. })] = wanted[..]
-                && self.places.is_none()
-            {
-                wanted.append(&mut state.cache.join_renewal(asked, dir.shard()));
-            }
-            (
-                state.client,
-                self.config
-                    .accepts_long_leases
-                    .then_some(state.recall_owner),
-            )
-        };
-        let prepare = |(dir, wanted): (InodeId, WantedLease)| {
-            let WantedLease {
-                query_stamp,
-                known,
-                names_max,
-                detail,
-            } = wanted;
-            let attempt = LeaseAttempt {
-                leases: &self.leases,
-                client,
-                sent: SentLeaseRequest {
-                    dir,
+    fn ensure_leases<'a>(
+        &'a self,
+        dirs: &'a [InodeId],
+        used: DirectoryUse<'a>,
+        deadline: Deadline,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let (asked, mut wanted) = (boot_time(), Vec::new());
+            let (client, recall_owner) = {
+                let mut state = self.leases.0.lock();
+                for &dir in dirs.iter().filter(|dir| !dir.is_read_only()) {
+                    wanted.extend(state.cache.record_use(asked, dir, used).map(|it| (dir, it)));
+                }
+                if let [(dir, WantedLease { known: 1.., .. })] = wanted[..]
+                    && self.places.is_none()
+                {
+                    wanted.append(&mut state.cache.join_renewal(asked, dir.shard()));
+                }
+                (
+                    state.client,
+                    self.config
+                        .accepts_long_leases
+                        .then_some(state.recall_owner),
+                )
+            };
+            let prepare = |(dir, wanted): (InodeId, WantedLease)| {
+                let WantedLease {
                     query_stamp,
-                    asked,
-                },
-                lease: None,
+                    known,
+                    names_max,
+                    detail,
+                } = wanted;
+                let attempt = LeaseAttempt {
+                    leases: &self.leases,
+                    client,
+                    sent: SentLeaseRequest {
+                        dir,
+                        query_stamp,
+                        asked,
+                    },
+                    lease: None,
+                };
+                let request = LeaseRequest {
+                    client,
+                    dir,
+                    known,
+                    names_max,
+                    detail,
+                    recall_owner,
+                };
+                (attempt, request)
             };
-            let request = LeaseRequest {
-                client,
-                dir,
-                known,
-                names_max,
-                detail,
-                recall_owner,
-            };
-            (attempt, request)
-        };
-        if !wanted.is_empty() {
-            let (attempts, requests) = wanted.into_iter().map(prepare).unzip();
-            Box::pin(self.request_leases(attempts, requests, deadline)).await;
-        }
+            if !wanted.is_empty() {
+                let (attempts, requests) = wanted.into_iter().map(prepare).unzip();
+                Box::pin(self.request_leases(attempts, requests, deadline)).await;
+            }
+        })
     }
 
     async fn request_leases(

@@ -9,6 +9,7 @@ use eggs_proto::shard::{
     ShardChange, ShardQuery, ShardReply, ShardRequest, Urgency,
 };
 use eggs_proto::{GroupId, InodeId, Refusal, ShardId};
+use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use super::lock_wait::LockWait;
@@ -90,18 +91,20 @@ impl Inner {
         reply.try_into().map_err(|_| unexpected_reply(shard))
     }
 
-    async fn any_query(
+    fn any_query(
         &self,
         shard: ShardId,
         query: ShardQuery,
         deadline: Deadline,
-    ) -> Result<ShardReply, ClientError> {
-        let Some(places) = &self.places else {
-            return self.send_query(shard, query, deadline).await;
-        };
-        let reply = Box::pin(self.send_query(shard, query.clone(), deadline)).await?;
-        places.learn_names(&query, &reply);
-        Ok(reply)
+    ) -> BoxFuture<'_, Result<ShardReply, ClientError>> {
+        Box::pin(async move {
+            let Some(places) = &self.places else {
+                return self.send_query(shard, query, deadline).await;
+            };
+            let reply = Box::pin(self.send_query(shard, query.clone(), deadline)).await?;
+            places.learn_names(&query, &reply);
+            Ok(reply)
+        })
     }
 
     async fn send_query(
@@ -187,61 +190,63 @@ impl Inner {
         reply.try_into().map_err(|_| unexpected_reply(shard))
     }
 
-    async fn any_change(
-        &self,
+    fn any_change<'a>(
+        &'a self,
         shard: ShardId,
         change: ShardChange,
-        wanted: Option<&CancellationToken>,
+        wanted: Option<&'a CancellationToken>,
         deadline: Deadline,
-    ) -> Result<ShardReply, ClientError> {
-        self.await_queue_for_change(&change).await;
-        let mut lock_wait = LockWait::default();
-        loop {
-            // The shard remembers `Locked` like any reply. So the next attempt needs a new id.
-            let under_way = self.begin_change(&change);
-            let mut id = self.next_request_id();
-            if let Some(under_way) = &under_way {
-                id.client = under_way.client;
-            }
-            let place = places::subject_of(&change).and_then(|file| self.place_of(file));
-            let call_with = |urgency| {
-                let request = ShardRequest::Change {
-                    id,
-                    client: None,
-                    place: place.clone(),
-                    urgency,
-                    change: change.clone(),
-                };
-                GroupCall::to_shard(&ShardCall { shard, request }, CHANGE_ATTEMPT)
-            };
-            let mut answer = None;
-            if let Some(wanted) = wanted.filter(|it| !it.is_cancelled()) {
-                let call = call_with(Urgency::Deferred);
-                answer = wanted
-                    .run_until_cancelled(Box::pin(self.cluster.call_group(&call, deadline)))
-                    .await;
-            }
-            let answer = match answer {
-                Some(answer) => answer,
-                None => {
-                    self.cluster
-                        .call_group(&call_with(Urgency::Immediate), deadline)
-                        .await
+    ) -> BoxFuture<'a, Result<ShardReply, ClientError>> {
+        Box::pin(async move {
+            self.await_queue_for_change(&change).await;
+            let mut lock_wait = LockWait::default();
+            loop {
+                // The shard remembers `Locked` like any reply. So the next attempt needs a new id.
+                let under_way = self.begin_change(&change);
+                let mut id = self.next_request_id();
+                if let Some(under_way) = &under_way {
+                    id.client = under_way.client;
                 }
-            };
-            let answer = answer.map_err(ClientError::from);
-            if let Some(under_way) = under_way {
-                under_way.record_answer(&change, &answer);
+                let place = places::subject_of(&change).and_then(|file| self.place_of(file));
+                let call_with = |urgency| {
+                    let request = ShardRequest::Change {
+                        id,
+                        client: None,
+                        place: place.clone(),
+                        urgency,
+                        change: change.clone(),
+                    };
+                    GroupCall::to_shard(&ShardCall { shard, request }, CHANGE_ATTEMPT)
+                };
+                let mut answer = None;
+                if let Some(wanted) = wanted.filter(|it| !it.is_cancelled()) {
+                    let call = call_with(Urgency::Deferred);
+                    answer = wanted
+                        .run_until_cancelled(Box::pin(self.cluster.call_group(&call, deadline)))
+                        .await;
+                }
+                let answer = match answer {
+                    Some(answer) => answer,
+                    None => {
+                        self.cluster
+                            .call_group(&call_with(Urgency::Immediate), deadline)
+                            .await
+                    }
+                };
+                let answer = answer.map_err(ClientError::from);
+                if let Some(under_way) = under_way {
+                    under_way.record_answer(&change, &answer);
+                }
+                if let (Some(places), Ok(reply)) = (&self.places, &answer) {
+                    places.learn_written(reply);
+                }
+                match answer {
+                    Err(ClientError::Refused(Refusal::Locked))
+                        if lock_wait.back_off(deadline).await => {}
+                    decided => return decided,
+                }
             }
-            if let (Some(places), Ok(reply)) = (&self.places, &answer) {
-                places.learn_written(reply);
-            }
-            match answer {
-                Err(ClientError::Refused(Refusal::Locked))
-                    if lock_wait.back_off(deadline).await => {}
-                decided => return decided,
-            }
-        }
+        })
     }
 }
 

@@ -9,6 +9,7 @@ use eggs_cluster::Deadline;
 use eggs_proto::{
     ContentStamp, Cookie, Extent, ExtentBody, InodeId, InodeKind, PAGE_BYTES, Refusal,
 };
+use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::sleep;
@@ -304,42 +305,44 @@ impl FileReader {
     /// [`ClientError::TooFewBlocks`] if too few disks are reachable, [`ClientError::Damaged`] if
     /// parity cannot repair the damage, `NotFound` or `NoVersion` if this version was collected.
     /// Also the [common errors](crate#errors). A retry is safe.
-    pub async fn read_at(&self, offset: u64, len: usize) -> Result<Bytes, ClientError> {
-        let source = &self.source;
-        let end = offset.saturating_add(len as u64).min(source.size);
-        if offset >= end {
-            return Ok(Bytes::new());
-        }
-        let inner = &source.client.inner;
-        inner.cluster.pace_bytes((end - offset).max(PAGE)).await;
-        let begin = |range: Range<u64>, permit| {
-            let source = source.clone();
-            async move {
-                let deadline = source.client.deadline();
-                source.read_range(range, Some(permit), deadline).await
+    pub fn read_at(&self, offset: u64, len: usize) -> BoxFuture<'_, Result<Bytes, ClientError>> {
+        Box::pin(async move {
+            let source = &self.source;
+            let end = offset.saturating_add(len as u64).min(source.size);
+            if offset >= end {
+                return Ok(Bytes::new());
             }
-        };
-        let context = ReadaheadContext {
-            size: source.size,
-            runtime: &inner.runtime,
-            memory: &inner.readers,
-            layout: &source.layout,
-        };
-        let pending = self.segments.record_read(offset..end, &context, begin);
-        if let Some(pending) = pending {
-            match pending.wait_for_bytes().await {
-                Ok(bytes) => return Ok(bytes),
-                Err(error) => {
-                    self.segments.clear();
-                    tracing::debug!(file = %source.file, %error, "readahead failed");
-                    if !error.is_retryable() {
-                        return Err(error);
+            let inner = &source.client.inner;
+            inner.cluster.pace_bytes((end - offset).max(PAGE)).await;
+            let begin = |range: Range<u64>, permit| {
+                let source = source.clone();
+                async move {
+                    let deadline = source.client.deadline();
+                    source.read_range(range, Some(permit), deadline).await
+                }
+            };
+            let context = ReadaheadContext {
+                size: source.size,
+                runtime: &inner.runtime,
+                memory: &inner.readers,
+                layout: &source.layout,
+            };
+            let pending = self.segments.record_read(offset..end, &context, begin);
+            if let Some(pending) = pending {
+                match pending.wait_for_bytes().await {
+                    Ok(bytes) => return Ok(bytes),
+                    Err(error) => {
+                        self.segments.clear();
+                        tracing::debug!(file = %source.file, %error, "readahead failed");
+                        if !error.is_retryable() {
+                            return Err(error);
+                        }
                     }
                 }
             }
-        }
-        let deadline = source.client.deadline();
-        source.read_range(offset..end, None, deadline).await
+            let deadline = source.client.deadline();
+            source.read_range(offset..end, None, deadline).await
+        })
     }
 }
 

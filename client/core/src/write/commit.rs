@@ -8,6 +8,7 @@ use eggs_proto::{
     Attributes, ContentStamp, ExtentBody, FileTime, InodeId, NewAttributes, PAGE_BYTES,
     REWRITE_BYTES_MAX, Refusal, TAIL_BYTES_MAX,
 };
+use futures::future::BoxFuture;
 
 use super::share::FULL_PART;
 use super::writer::FileWriter;
@@ -79,38 +80,40 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::append`]. A retry after a time-out may append the bytes twice.
-    pub async fn append_to(
-        &self,
-        target: CommitTarget<'_>,
-        bytes: &[u8],
-    ) -> Result<Attributes, ClientError> {
-        let (mut turn, mut conflicts) = (None, 0);
-        loop {
-            let target = CommitTarget {
-                turn: target.turn.or(turn.as_ref()),
-                ..target
-            };
-            if bytes.len() <= TAIL_BYTES_MAX {
-                let change = ContentChange::Append(bytes.to_vec());
-                match self.commit_content(target, change).await {
-                    Err(ClientError::Refused(Refusal::Unsupported)) => {}
-                    appended => return Ok(appended?.attributes),
+    pub fn append_to<'a>(
+        &'a self,
+        target: CommitTarget<'a>,
+        bytes: &'a [u8],
+    ) -> BoxFuture<'a, Result<Attributes, ClientError>> {
+        Box::pin(async move {
+            let (mut turn, mut conflicts) = (None, 0);
+            loop {
+                let target = CommitTarget {
+                    turn: target.turn.or(turn.as_ref()),
+                    ..target
+                };
+                if bytes.len() <= TAIL_BYTES_MAX {
+                    let change = ContentChange::Append(bytes.to_vec());
+                    match self.commit_content(target, change).await {
+                        Err(ClientError::Refused(Refusal::Unsupported)) => {}
+                        appended => return Ok(appended?.attributes),
+                    }
+                }
+                let cookie = target.draft.map(|draft| draft.cookie);
+                let base = self.open_content(target.file, cookie, None).await?;
+                match self.rewrite_end(target, &base, bytes).await {
+                    Err(ClientError::Refused(Refusal::Changed | Refusal::NoVersion))
+                        if conflicts < CONFLICTS_MAX =>
+                    {
+                        conflicts += 1;
+                    }
+                    extended => return extended,
+                }
+                if target.turn.is_none() {
+                    turn = Some(self.take_turn(target.file).await?);
                 }
             }
-            let cookie = target.draft.map(|draft| draft.cookie);
-            let base = self.open_content(target.file, cookie, None).await?;
-            match self.rewrite_end(target, &base, bytes).await {
-                Err(ClientError::Refused(Refusal::Changed | Refusal::NoVersion))
-                    if conflicts < CONFLICTS_MAX =>
-                {
-                    conflicts += 1;
-                }
-                extended => return extended,
-            }
-            if target.turn.is_none() {
-                turn = Some(self.take_turn(target.file).await?);
-            }
-        }
+        })
     }
 
     /// Returns false if an unanswered append has certainly not happened: the file has only grown
@@ -280,26 +283,28 @@ impl FileWriter {
     ///
     /// # Errors
     /// As [`FileWriter::sync`]. A failed upload cannot be retried.
-    pub async fn new_content(&mut self) -> Result<NewContent, ClientError> {
-        self.check_open()?;
-        self.preallocation = None; // of an attempt that has failed
-        let inline = self.fits_inline().await?;
-        if self.uploader.is_none() && inline {
-            self.reserve_inode().await?;
-        }
-        let last = if self.reserved && inline {
-            LastContent::Inline(self.tail.to_vec())
-        } else if let Some(preallocated) = self.store_preallocated().await? {
-            LastContent::Preallocated(preallocated)
-        } else {
-            self.push_tail().await?;
-            LastContent::Proofs(self.ensure_uploader().wait_stored().await?)
-        };
-        let transient = self.ensure_uploader().transient().await?;
-        Ok(NewContent {
-            file: transient.file,
-            cookie: transient.cookie,
-            last,
+    pub fn new_content(&mut self) -> BoxFuture<'_, Result<NewContent, ClientError>> {
+        Box::pin(async move {
+            self.check_open()?;
+            self.preallocation = None; // of an attempt that has failed
+            let inline = self.fits_inline().await?;
+            if self.uploader.is_none() && inline {
+                self.reserve_inode().await?;
+            }
+            let last = if self.reserved && inline {
+                LastContent::Inline(self.tail.to_vec())
+            } else if let Some(preallocated) = self.store_preallocated().await? {
+                LastContent::Preallocated(preallocated)
+            } else {
+                self.push_tail().await?;
+                LastContent::Proofs(self.ensure_uploader().wait_stored().await?)
+            };
+            let transient = self.ensure_uploader().transient().await?;
+            Ok(NewContent {
+                file: transient.file,
+                cookie: transient.cookie,
+                last,
+            })
         })
     }
 

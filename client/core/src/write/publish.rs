@@ -4,6 +4,7 @@ use eggs_proto::shard::{
     CreateFile, NewContent, NewDentry, Publish, PublishTarget, Replace, ReserveName,
 };
 use eggs_proto::{AttributeChange, FileTime, InodeId, Name, NewAttributes, NewTime, Time};
+use futures::future::BoxFuture;
 
 use super::writer::FileWriter;
 use crate::error::ClientError;
@@ -59,39 +60,44 @@ impl FileWriter {
     /// # Errors
     /// As [`FileWriter::publish_as`], with the same rules for a retry, and `Changed` if the target
     /// is no longer the expected version.
-    pub async fn publish(&mut self, publication: Publication) -> Result<Published, ClientError> {
-        self.check_open()?;
-        let inline = self.fits_inline().await?;
-        let shard = self.shard;
-        let NewDentry { inode, created } = match (&publication.target, publication.ctime) {
-            (PublishTarget::Name { dir, name, replace }, None)
-                if self.uploader.is_none() && inline =>
-            {
-                let create = CreateFile {
-                    dir: *dir,
-                    name: name.clone(),
-                    replace: *replace,
-                    attributes: publication.attributes,
-                    content: self.tail.to_vec(),
-                };
-                self.client.shard_change(shard, create).await?
-            }
-            (_, _) => {
-                let NewContent { file, cookie, last } = self.new_content().await?;
-                let publish = Publish {
-                    file,
-                    cookie,
-                    content: last,
-                    target: publication.target,
-                    attributes: publication.attributes,
-                    ctime: publication.ctime,
-                    quota: eggs_proto::QuotaRule::Strict,
-                };
-                self.client.shard_change(shard, publish).await?
-            }
-        };
-        self.disarm_abort();
-        Ok(Published { inode, created })
+    pub fn publish(
+        &mut self,
+        publication: Publication,
+    ) -> BoxFuture<'_, Result<Published, ClientError>> {
+        Box::pin(async move {
+            self.check_open()?;
+            let inline = self.fits_inline().await?;
+            let shard = self.shard;
+            let NewDentry { inode, created } = match (&publication.target, publication.ctime) {
+                (PublishTarget::Name { dir, name, replace }, None)
+                    if self.uploader.is_none() && inline =>
+                {
+                    let create = CreateFile {
+                        dir: *dir,
+                        name: name.clone(),
+                        replace: *replace,
+                        attributes: publication.attributes,
+                        content: self.tail.to_vec(),
+                    };
+                    self.client.shard_change(shard, create).await?
+                }
+                (_, _) => {
+                    let NewContent { file, cookie, last } = self.new_content().await?;
+                    let publish = Publish {
+                        file,
+                        cookie,
+                        content: last,
+                        target: publication.target,
+                        attributes: publication.attributes,
+                        ctime: publication.ctime,
+                        quota: eggs_proto::QuotaRule::Strict,
+                    };
+                    self.client.shard_change(shard, publish).await?
+                }
+            };
+            self.disarm_abort();
+            Ok(Published { inode, created })
+        })
     }
 
     /// Reserves a free name for this file until it is published or aborted. Readers do not see it.

@@ -7,6 +7,7 @@ use eggs_proto::{
     ContentStamp, FILE_BYTES_MAX, InodeId, NewAttributes, PolicySet, QuotaCharge, QuotaRule,
     ShardId, Xattr, XattrMode,
 };
+use futures::future::BoxFuture;
 
 use super::chunk_pool::CHUNK_BYTES;
 use super::piece::{PieceContent, gather_bytes, split_hole};
@@ -327,25 +328,27 @@ impl FileWriter {
     }
 
     /// Hands the tail to the uploader.
-    pub(super) async fn push_tail(&mut self) -> Result<(), ClientError> {
-        if self.tail.is_empty() {
-            return Ok(());
-        }
-        let policies = self.policies().await?;
-        self.ensure_uploader();
-        let Some(uploader) = &self.uploader else {
-            return Ok(());
-        };
-        let tail = &mut self.tail;
-        let (offset, size) = (self.tail_offset, tail.len() as u64);
-        let make = || FilePiece {
-            offset,
-            content: PieceContent::classify(tail.take_rope(), &policies),
-            policies: policies.clone(),
-        };
-        uploader.push_piece(make).await?;
-        self.tail_offset += size;
-        Ok(())
+    pub(super) fn push_tail(&mut self) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            if self.tail.is_empty() {
+                return Ok(());
+            }
+            let policies = self.policies().await?;
+            self.ensure_uploader();
+            let Some(uploader) = &self.uploader else {
+                return Ok(());
+            };
+            let tail = &mut self.tail;
+            let (offset, size) = (self.tail_offset, tail.len() as u64);
+            let make = || FilePiece {
+                offset,
+                content: PieceContent::classify(tail.take_rope(), &policies),
+                policies: policies.clone(),
+            };
+            uploader.push_piece(make).await?;
+            self.tail_offset += size;
+            Ok(())
+        })
     }
 
     /// Accounts for bytes that did not pass the uploader, such as shared extents.

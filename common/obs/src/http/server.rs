@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::{BoxError, Router};
 use eggs_rpc::{ConnectionOwner, ConnectionTable, HttpsAcceptor};
+use futures::future::BoxFuture;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::service::{Service, service_fn};
@@ -89,9 +90,11 @@ impl HttpServer {
     }
 
     /// Serves a router within [`HttpLimits::PAGES`] until `stop`.
-    pub async fn run(self, router: Router, stop: CancellationToken) {
-        let service = TowerToHyperService::new(router.with_state(()));
-        self.run_service(service, HttpLimits::PAGES, stop).await;
+    pub fn run(self, router: Router, stop: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let service = TowerToHyperService::new(router.with_state(()));
+            self.run_service(service, HttpLimits::PAGES, stop).await;
+        })
     }
 
     /// Serves until `stop`. Each connection has a task, so a slow handshake delays no other.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::NodeId;
+use futures::future::BoxFuture;
 use openraft::LinearizerOption;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::linearizable_read::Linearizer;
@@ -51,24 +52,26 @@ impl LeaseReader {
 
     /// Confirms leadership by lease or quorum and waits until the read index is applied. Returns
     /// that index, or `None` if no quorum answered in time.
-    pub(crate) async fn confirm_leadership(
+    pub(crate) fn confirm_leadership(
         &self,
         asking: Duration,
         applying: Duration,
-    ) -> Result<Option<u64>, ReadError> {
-        let before = self.raft.term_led_by(self.node);
-        let Some(linearizer) = get_linearizer(&self.raft, self.timing, asking).await? else {
-            return Ok(None);
-        };
-        let index = linearizer.read_log_id().index();
-        match linearizer.try_await_ready(&self.raft, Some(applying)).await {
-            Ok(Ok(_)) => {
-                self.lease_state.confirm_read(&self.raft, self.node, before);
-                Ok(Some(index))
+    ) -> BoxFuture<'_, Result<Option<u64>, ReadError>> {
+        Box::pin(async move {
+            let before = self.raft.term_led_by(self.node);
+            let Some(linearizer) = get_linearizer(&self.raft, self.timing, asking).await? else {
+                return Ok(None);
+            };
+            let index = linearizer.read_log_id().index();
+            match linearizer.try_await_ready(&self.raft, Some(applying)).await {
+                Ok(Ok(_)) => {
+                    self.lease_state.confirm_read(&self.raft, self.node, before);
+                    Ok(Some(index))
+                }
+                Ok(Err(_)) => Err(ReadError::Deadline),
+                Err(_) => Err(ReadError::Stopped),
             }
-            Ok(Err(_)) => Err(ReadError::Deadline),
-            Err(_) => Err(ReadError::Stopped),
-        }
+        })
     }
 
     /// The read index for a follower. Under a lease it is the last applied index, because the

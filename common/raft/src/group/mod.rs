@@ -17,6 +17,7 @@ use eggs_machine::{Command, StateMachine, StoreRead};
 use eggs_proto::registry::SpaceLevel;
 use eggs_proto::{GroupId, NodeId};
 use eggs_trace::fallible_step;
+use futures::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
 use tokio::time::Instant;
@@ -406,11 +407,13 @@ impl Group {
 
     /// Transfers leadership to `to`, if this replica leads. Returns at once;
     /// [`Group::watch_leader`] reports the outcome.
-    pub async fn transfer_leader(&self, to: NodeId) {
-        if to != self.replica.node {
-            self.replica.quiesce_state.record_request();
-            self.replica.hand_over(to).await;
-        }
+    pub fn transfer_leader(&self, to: NodeId) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if to != self.replica.node {
+                self.replica.quiesce_state.record_request();
+                self.replica.hand_over(to).await;
+            }
+        })
     }
 
     /// Space level of the best majority of the group's voters. The leader rejects commands that

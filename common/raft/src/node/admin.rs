@@ -7,64 +7,69 @@ use eggs_proto::meta::{
     GroupMembers, MetaReply, MetaRequest, ReplicaInfo, ReplicaProgress, Standing, Wait,
 };
 use eggs_proto::{CallError, CallResult, GroupId, NodeId};
+use futures::future::BoxFuture;
 
 use crate::group::members::ChangeError;
 use crate::{Group, Node};
 
 impl Node {
     /// Answers an administrative request. The caller has checked the connection's permission.
-    pub async fn handle_meta(
+    pub fn handle_meta(
         &self,
         request: MetaRequest,
         deadline: Instant,
-    ) -> CallResult<MetaReply> {
-        match request {
-            MetaRequest::Replicas { group: Some(group) } => {
-                let group = self.group(group).ok_or(CallError::NotHosted)?;
-                Ok(MetaReply::Replicas(vec![describe_replica(&group)]))
+    ) -> BoxFuture<'_, CallResult<MetaReply>> {
+        Box::pin(async move {
+            match request {
+                MetaRequest::Replicas { group: Some(group) } => {
+                    let group = self.group(group).ok_or(CallError::NotHosted)?;
+                    Ok(MetaReply::Replicas(vec![describe_replica(&group)]))
+                }
+                MetaRequest::Replicas { group: None } => {
+                    let groups = self.groups().filter(Group::is_member);
+                    Ok(MetaReply::Replicas(
+                        groups.map(|g| describe_replica(&g)).collect(),
+                    ))
+                }
+                MetaRequest::Transfer { group, to } => self.transfer_leadership(group, to).await,
+                MetaRequest::Change { group, change } => {
+                    let group = self.group(group).ok_or(CallError::NotHosted)?;
+                    change_reply(group.change_members(change, deadline).await)
+                }
+                MetaRequest::Standing => {
+                    let founders = Vec::new();
+                    Ok(MetaReply::Standing(Standing::Settled { founders }))
+                }
+                MetaRequest::Space => Ok(MetaReply::Space(self.space())),
+                // The server around the node answers these.
+                MetaRequest::Barrier { .. }
+                | MetaRequest::Capture { .. }
+                | MetaRequest::Refresh
+                | MetaRequest::Recovery(_) => Err(CallError::NotHosted),
+                MetaRequest::Pin { pin } => self.pin_groups(pin, deadline).await,
+                MetaRequest::Piece {
+                    pin,
+                    group,
+                    after,
+                    known,
+                } => self.read_piece(pin, group, after, known).await,
+                MetaRequest::Unpin { pin } => {
+                    self.shared.pins.unpin(pin);
+                    Ok(MetaReply::Done)
+                }
+                MetaRequest::Restore {
+                    group,
+                    restore,
+                    step,
+                } => self.run_restore_step(group, restore, step, deadline).await,
+                MetaRequest::Digest { group, id } => {
+                    self.compute_digests(group, id, deadline).await
+                }
+                MetaRequest::DigestOf { group, id } => Ok(MetaReply::Digest(
+                    self.shared.digests.find_digest(group, id),
+                )),
             }
-            MetaRequest::Replicas { group: None } => {
-                let groups = self.groups().filter(Group::is_member);
-                Ok(MetaReply::Replicas(
-                    groups.map(|g| describe_replica(&g)).collect(),
-                ))
-            }
-            MetaRequest::Transfer { group, to } => self.transfer_leadership(group, to).await,
-            MetaRequest::Change { group, change } => {
-                let group = self.group(group).ok_or(CallError::NotHosted)?;
-                change_reply(group.change_members(change, deadline).await)
-            }
-            MetaRequest::Standing => {
-                let founders = Vec::new();
-                Ok(MetaReply::Standing(Standing::Settled { founders }))
-            }
-            MetaRequest::Space => Ok(MetaReply::Space(self.space())),
-            // The server around the node answers these.
-            MetaRequest::Barrier { .. }
-            | MetaRequest::Capture { .. }
-            | MetaRequest::Refresh
-            | MetaRequest::Recovery(_) => Err(CallError::NotHosted),
-            MetaRequest::Pin { pin } => self.pin_groups(pin, deadline).await,
-            MetaRequest::Piece {
-                pin,
-                group,
-                after,
-                known,
-            } => self.read_piece(pin, group, after, known).await,
-            MetaRequest::Unpin { pin } => {
-                self.shared.pins.unpin(pin);
-                Ok(MetaReply::Done)
-            }
-            MetaRequest::Restore {
-                group,
-                restore,
-                step,
-            } => self.run_restore_step(group, restore, step, deadline).await,
-            MetaRequest::Digest { group, id } => self.compute_digests(group, id, deadline).await,
-            MetaRequest::DigestOf { group, id } => Ok(MetaReply::Digest(
-                self.shared.digests.find_digest(group, id),
-            )),
-        }
+        })
     }
 
     /// The voters of this node's groups, except of those with a change in progress.

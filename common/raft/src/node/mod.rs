@@ -23,6 +23,7 @@ use eggs_machine::Table;
 use eggs_proto::registry::SpaceReport;
 use eggs_proto::replicas::{ReplicaReport, StorePosition};
 use eggs_proto::{GroupId, NodeId};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
@@ -81,13 +82,15 @@ impl NodeInner {
 
 impl Node {
     /// Opens the stores, recovers every group, and initializes new groups.
-    pub async fn start(
+    pub fn start(
         config: NodeConfig,
         groups: Vec<GroupSpec>,
         transport: Arc<dyn Transport>,
-    ) -> Result<Arc<Self>, StartError> {
-        let builder = NodeBuilder::open(config, transport).await?;
-        builder.start_node(groups).await
+    ) -> BoxFuture<'static, Result<Arc<Self>, StartError>> {
+        Box::pin(async move {
+            let builder = NodeBuilder::open(config, transport).await?;
+            builder.start_node(groups).await
+        })
     }
 
     pub fn id(&self) -> NodeId {
@@ -111,11 +114,13 @@ impl Node {
 
     /// Answers a [`eggs_proto::MessageKind::Raft`] request of a peer. Malformed requests get an
     /// answer, too.
-    pub async fn handle_peer(&self, body: Bytes, payload: Bytes) -> (Bytes, Bytes) {
-        let shared = &*self.shared;
-        let (witness, server) = (&shared.log.witness, &shared.peer_server);
-        let answer = stamp::answer_stamped(shared.node, witness, server, &body, &payload);
-        (answer.await, Bytes::new())
+    pub fn handle_peer(&self, body: Bytes, payload: Bytes) -> BoxFuture<'_, (Bytes, Bytes)> {
+        Box::pin(async move {
+            let shared = &*self.shared;
+            let (witness, server) = (&shared.log.witness, &shared.peer_server);
+            let answer = stamp::answer_stamped(shared.node, witness, server, &body, &payload);
+            (answer.await, Bytes::new())
+        })
     }
 
     /// The condition of the replicas, for the registry.
@@ -141,15 +146,17 @@ impl Node {
     }
 
     /// Transfers leadership, stops all groups and flushes the state.
-    pub async fn shutdown(&self) {
-        if self.stop_side_tasks() {
-            self.hand_over().await;
-            self.stop_groups().await;
-            if let Err(fault) = self.shared.state.flush().await {
-                tracing::warn!(%fault, "the state was not flushed; the log replays it");
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.stop_side_tasks() {
+                self.hand_over().await;
+                self.stop_groups().await;
+                if let Err(fault) = self.shared.state.flush().await {
+                    tracing::warn!(%fault, "the state was not flushed; the log replays it");
+                }
+                self.shared.log.close();
             }
-            self.shared.log.close();
-        }
+        })
     }
 
     /// Stops without leadership transfer and without a flush, like a crash. For tests.

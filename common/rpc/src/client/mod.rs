@@ -17,6 +17,7 @@ use eggs_proto::{
     BODY_BYTES_MAX, DEADLINE_MS_MAX, MessageKind, NodeId, PAYLOAD_BYTES_MAX, TraceField, take_steps,
 };
 use eggs_trace::{OpenStep, fallible_step};
+use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use tokio::time::{Instant, timeout_at};
 
@@ -192,40 +193,43 @@ impl Client {
         Ok(FilledReply { body, parts })
     }
 
-    async fn send_request(
+    fn send_request(
         &self,
         target: Target,
         mut request: CallRequest,
-    ) -> Result<ReceivedReply, RpcError> {
-        let (body, payload) = (request.body.len(), request.payload.len());
-        if body > BODY_BYTES_MAX as usize || payload > PAYLOAD_BYTES_MAX as usize {
-            return Err(RpcError::TooLarge { body, payload });
-        }
-        if request.kind != MessageKind::Authority {
-            self.pool.calls.fetch_add(1, Ordering::Relaxed);
-        }
-        let address = target.address;
-        if let Some(network) = &self.network {
-            return Box::pin(in_memory::call_in_memory(&**network, address, request)).await;
-        }
-        let pooled = self.pool.connection_to(address);
-        let connection = match pooled.get_open() {
-            Some(connection) => connection,
-            None => {
-                let connecting = connect_before(&pooled, address, request.deadline);
-                fallible_step(|| format!("connect to {address}"), connecting).await?
+    ) -> BoxFuture<'_, Result<ReceivedReply, RpcError>> {
+        Box::pin(async move {
+            let (body, payload) = (request.body.len(), request.payload.len());
+            if body > BODY_BYTES_MAX as usize || payload > PAYLOAD_BYTES_MAX as usize {
+                return Err(RpcError::TooLarge { body, payload });
             }
-        };
-        target.check_server(&connection.server.claims.subject, request.kind)?;
-        let step = OpenStep::begin(|| address.to_string());
-        request.trace = TracePrefix::of_request(&step).limited_to(BODY_BYTES_MAX as usize - body);
-        let result = connection.call(request).await;
-        if matches!(result, Err(RpcError::Deadline { .. })) && connection.is_silent() {
-            pooled.retire_silent(&connection);
-        }
-        let result = result.and_then(|reply| without_steps(reply, address, &step));
-        step.end_with(&result);
-        result
+            if request.kind != MessageKind::Authority {
+                self.pool.calls.fetch_add(1, Ordering::Relaxed);
+            }
+            let address = target.address;
+            if let Some(network) = &self.network {
+                return Box::pin(in_memory::call_in_memory(&**network, address, request)).await;
+            }
+            let pooled = self.pool.connection_to(address);
+            let connection = match pooled.get_open() {
+                Some(connection) => connection,
+                None => {
+                    let connecting = connect_before(&pooled, address, request.deadline);
+                    fallible_step(|| format!("connect to {address}"), connecting).await?
+                }
+            };
+            target.check_server(&connection.server.claims.subject, request.kind)?;
+            let step = OpenStep::begin(|| address.to_string());
+            request.trace =
+                TracePrefix::of_request(&step).limited_to(BODY_BYTES_MAX as usize - body);
+            let result = connection.call(request).await;
+            if matches!(result, Err(RpcError::Deadline { .. })) && connection.is_silent() {
+                pooled.retire_silent(&connection);
+            }
+            let result = result.and_then(|reply| without_steps(reply, address, &step));
+            step.end_with(&result);
+            result
+        })
     }
 }
 
