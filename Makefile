@@ -26,18 +26,21 @@ clean: ## removes everything that was compiled
 ## Testing: docs/develop/testing.md
 
 # scripts/stages.sh runs targets one after the other, and those with a + beside them, with the processor time that is left.
-TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
-# What CI adds: the stages that find most for their time.
-CI_STAGES := test-programs +book +kmod-codec fault-test compatibility-test
+TEST_STAGES := deps-test test-programs unit readme-test
+# What CI adds: the stages that find most for their time, and that need no further build of our crates.
+CI_STAGES := test-programs +check +doc-test +book +kmod-codec promise-test fault-test search-test compatibility-test
 # The cheaper ones come first. None runs in the background, so each has the machine to itself.
-ALL_STAGES := check doc-test book unit raft-crash sim-test sim-bugs mount-bugs promise-test fault-test cluster-test \
-	dist dist-test nfs-test s3-test python-test interfaces-test applications-test databases-test alerts-test otlp-test rocksdb-test \
-	fuzz deb-lint deb-test release-test compatibility-test kubernetes-test kmod-test kmod-smp $(CHAOS_STAGES) chaos-bugs upgrade-test python-large-test tables-test
+ALL_STAGES := check doc-test book unit readme-test search-test raft-crash sim-test sim-bugs mount-bugs promise-test fault-test cluster-test \
+	compatibility-test chaos-test upgrade-test alerts-test databases-test nfs-test s3-test python-test interfaces-test applications-test \
+	otlp-test fuzz kubernetes-test kmod-test dist dist-test deb-lint deb-test
+# A release also needs the long forms, and the stages that mostly compile or install what other stages do not use.
+RELEASE_STAGES := $(ALL_STAGES) dist-long-test release-test rocksdb-test python-large-test tables-test kmod-smp \
+	$(CHAOS_STAGES) chaos-bugs databases-long-test alerts-long-test upgrade-long-test
 
-test: ## checks format, lints, unit tests, and each promise on real processes; STAGES=... runs just those
+test: ## runs the unit tests, and tries the promises of the README on real processes; STAGES=... runs just those
 	@$(if $(STAGES),$(STAGE) $(STAGES),scripts/stages.sh 'make test' $(TEST_STAGES))
 
-test-ci: ## runs what CI adds to `make test`
+test-ci: ## runs what CI adds to `make test`: the lints, all other promises, and faults
 	@scripts/stages.sh 'make test-ci' $(CI_STAGES)
 
 # Each of these makes a stage test less, or other programs.
@@ -45,10 +48,13 @@ NARROWING := ARGS PARTS PACKED OLD ROUNDS CHAOS_SECONDS FUZZ_SECONDS CRASH_SEEDS
 	EGGS_BIN_DIR EGGS_PROGRAMS EGGSFS_PROGRAMS MODULE UPDATE_EXPECT PYTEST_ADDOPTS PROPTEST_CASES
 test-all: STAGES ?= $(ALL_STAGES)
 test-all: ## runs each stage that has not passed on this source, with fresh seeds; needs root; STAGES='fuzz dist' for some
+test-release: STAGES ?= $(RELEASE_STAGES)
+test-release: ## the same, and then the long stages that a release needs
+test-all test-release:
 	$(foreach name,$(NARROWING),$(if $(filter command environment,$(origin $(name))),$(error $(name) changes what a stage tests, \
-		so `make test-all` would record a wrong result. Run that stage by itself)))
-	$(if $(if $(strip $(STAGES)),$(filter-out $(ALL_STAGES),$(STAGES)),none),$(error STAGES must name some of these: $(ALL_STAGES)))
-	@SEED=$${SEED:-$$(shuf -i 10000-999999999 -n 1)} scripts/stages.sh --record '$(ALL_STAGES)' 'make test-all' $(STAGES)
+		so `make $@` would record a wrong result. Run that stage by itself)))
+	$(if $(if $(strip $(STAGES)),$(filter-out $(RELEASE_STAGES),$(STAGES)),none),$(error STAGES must name some of these: $(RELEASE_STAGES)))
+	@SEED=$${SEED:-$$(shuf -i 10000-999999999 -n 1)} scripts/stages.sh --record '$(RELEASE_STAGES)' 'make $@' $(STAGES)
 
 stages: ## lists the values of STAGES and WHAT
 	@$(LIST) $(addprefix scripts/make/,test.mk clients.mk kmod.mk packages.mk bench.mk)

@@ -9,7 +9,7 @@ from datetime import datetime, timezone
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-# Tests and benchmarks write these, so they are no part of the source. Each `make test` checks them.
+# Tests and benchmarks write these, so they are no part of the source. `make check` checks them.
 SOURCE = ["--", ":!docs/develop/test-results.md", ":!docs/benchmarks", ":!README.md"]
 
 

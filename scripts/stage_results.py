@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Keeps the page that says when each stage of `make test-all` last passed. scripts/stages.sh calls it.
+"""Keeps the page that says when each stage of `make test-all` and `make test-release` last passed.
+scripts/stages.sh calls it.
 
   source                                         prints the digest of the source
   has-passed STAGE SOURCE                        succeeds if the last run of the stage passed on that source
@@ -16,7 +17,7 @@ PAGE = ROOT / "docs/develop/test-results.md"
 COLUMNS = ["stage", "last run", "last passed", "commit", "source", "seed", "minutes", "machine"]
 INTRODUCTION = """# Results of the long tests
 
-Generated from the runs of [`make test-all`](testing.md). The columns from the third on describe the last run that passed.
+Generated from the runs of [`make test-all` and `make test-release`](testing.md#run-all-stages). The columns from the third on describe the last run that passed.
 A `+` marks changes that were not committed. The source is a digest of the files. Minutes include what the stage had to build.
 
 """

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# upgrade.sh ROUNDS REVISION: replaces the servers of a loaded cluster, back and forth. The older servers are those of the revision.
+# upgrade.sh ROUNDS NEMESES REVISION: replaces the servers of a loaded cluster, back and forth, and then runs clusters of both versions
+# under the nemeses. The older servers are those of the revision.
 # The newer ones are those of this source, with an artificial feature level more, so that there is always an upgrade to finish.
 set -euo pipefail
 
 rounds=$1
-if ! commit=$(git rev-parse --verify --quiet "${2:-}^{commit}"); then
-    echo "upgrade.sh: this clone lacks ${2:-the commit of a release}: run \`git fetch --unshallow\`, or give OLD=REVISION" >&2
+nemeses=$2
+if ! commit=$(git rev-parse --verify --quiet "${3:-}^{commit}"); then
+    echo "upgrade.sh: this clone lacks ${3:-the commit of a release}: run \`git fetch --unshallow\`, or give OLD=REVISION" >&2
     exit 2
 fi
 older=${CARGO_TARGET_DIR:?}/upgrade/$commit
@@ -26,3 +28,4 @@ build_programs "$newer" --features eggs-meta-server/next-level
 export EGGS_OLDER_PROGRAMS=$older/release EGGS_NEWER_PROGRAMS=$newer/release EGGS_UPGRADE_ROUNDS=$rounds
 cargo nextest run --release --locked --workspace --tests --no-capture --run-ignored only \
     -E 'test(/^rolling_restart::/)'
+"$CARGO_TARGET_DIR/release/eggstests" run --older-programs "$older/release" --nemesis "$nemeses" --seed "${EGGS_SEED:-0}"

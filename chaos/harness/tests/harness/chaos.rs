@@ -194,8 +194,18 @@ fn clients_see_one_order_of_events_while_packets_get_lost_and_doubled() -> Resul
 
 #[test]
 fn make_chaos_runs_each_nemesis() -> Result<()> {
-    let rules = fs::read_to_string("../../scripts/make/test.mk")?;
-    let lines = rules.lines().filter(|line| line.contains("$(CHAOS)"));
+    // With `--dry-run`, make prints the commands of these stages, and runs none.
+    let printed = std::process::Command::new("make")
+        .args(["--dry-run", "-C", "../..", "-f", "scripts/make/stages.mk"])
+        .args([
+            "chaos-content",
+            "chaos-replicas",
+            "chaos-faults",
+            "IS_ROOT=0",
+        ])
+        .output()?;
+    let commands = String::from_utf8(printed.stdout)?;
+    let lines = commands.lines().filter(|line| line.contains("--nemesis"));
     let lists = lines.filter_map(|line| line.rsplit(' ').next());
     let run: Vec<&str> = lists.flat_map(|list| list.split(',')).collect();
     for (nemesis, _) in eggs_harness::nemesis::NEMESES {

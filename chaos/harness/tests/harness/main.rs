@@ -1,5 +1,5 @@
 //! Clusters of real processes. Each test has its own cluster; nextest runs each in a process of its
-//! own. `make test` runs those that `docs/use/semantics.md` names, `make test-all` all of them.
+//! own. CI runs those that `docs/use/semantics.md` names, `make test-all` all of them.
 
 mod applications;
 mod authority;

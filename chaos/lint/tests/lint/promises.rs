@@ -1,5 +1,5 @@
-//! Each promise of `docs/use/semantics.md` names a test on real processes. `make test` runs exactly
-//! the cluster tests that the page names.
+//! Each promise of the README and of `docs/use/semantics.md` names a test on real processes. The
+//! stages `readme-test` and `promise-test` read these names from the pages.
 
 use std::fs;
 
@@ -44,5 +44,27 @@ fn each_promise_names_a_test_on_real_processes() -> Result<()> {
     }
     assert!(promises > 30, "only {promises} promises were found");
     assert!(problems.is_empty(), "{problems:#?}");
+    Ok(())
+}
+
+#[test]
+fn each_promise_of_the_readme_has_a_row_with_its_tests() -> Result<()> {
+    let readme = fs::read_to_string(root().join("README.md"))?;
+    let section = (readme.split("\n## ")).find(|it| it.starts_with("What it promises"));
+    let promises: Vec<String> = (section.context("the promises of the README")?.lines())
+        .filter_map(|line| line.strip_prefix("- **")?.split("**").next())
+        .map(|promise| format!("**{}**", promise.replace("(docs/", "(../")))
+        .collect();
+    let page = fs::read_to_string(root().join("docs/develop/testing.md"))?;
+    let mut tested = Vec::new();
+    for row in page.lines().filter(|row| row.starts_with("| **")) {
+        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
+        tested.push(cells[1]);
+        for test in cells[2].split(", ").map(|test| test.trim_matches('`')) {
+            assert!(is_cluster_test(test), "{test} is no test in chaos/harness");
+        }
+    }
+    assert!(!promises.is_empty());
+    assert_eq!(tested, promises);
     Ok(())
 }
