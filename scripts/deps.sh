@@ -108,13 +108,19 @@ for part in "$@"; do
         need /usr/lib/python3/dist-packages/h5py python3-h5py
         need /usr/lib/python3/dist-packages/boto3 python3-boto3
         need rclone rclone
-        need promtool prometheus
         # Only conda-forge has SeaweedFS. Without it, the test of mirrors to a bucket says that it was skipped.
         weed=${EGGSFS_CACHE:-$HOME/.cache/eggsfs}/seaweedfs
         if [ ! -x "$weed/bin/weed" ] && command -v micromamba >/dev/null; then
             echo "installing SeaweedFS into $weed"
             micromamba create -q -y -p "$weed" --override-channels -c conda-forge seaweedfs=4.18 >/dev/null
         fi
+        ;;
+    alerts)
+        need promtool prometheus
+        need nft nftables
+        need ip iproute2
+        need unshare util-linux
+        need python3 python3
         ;;
     rclone)
         need rclone rclone

@@ -3,6 +3,33 @@
 rule_files: [rules.yml]
 evaluation_interval: 1m
 tests:
+  # Three hours are longer than any `for`. Most values are close to the limits of the rules, on the good side.
+  - name: A healthy cluster raises no alert
+    interval: 1m
+    input_series:
+      - {series: 'up{cluster="a", instance="g", node="gc0", program="eggsgc"}', values: '1x180'}
+      - {series: 'process_start_time_seconds{cluster="a", instance="g", node="gc0", program="eggsgc"}', values: '-2000000x180'}
+      - {series: 'process_start_time_seconds{cluster="a", instance="b3", node="blocks3", program="eggsblocks"}', values: '1x4 300x4 600x170'}
+      - {series: 'eggs_process_clock_seconds{cluster="a", instance="g"}', values: '9+60x180'}
+      - {series: 'eggs_registry_map_epoch{cluster="a", instance="r1", node="shuckle0"}', values: '1x180'}
+      - {series: 'eggs_registry_is_leader{cluster="a", instance="r1", node="shuckle0"}', values: '1x180'}
+      - {series: 'eggs_registry_is_leader{cluster="a", instance="r2", node="shuckle1"}', values: '0x180'}
+      - {series: 'eggs_registry_state_age_seconds{cluster="a", instance="r1", node="shuckle0"}', values: '29x180'}
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="NODE_DOWN"}', values: '0x180'}
+      - {series: 'eggs_registry_available_bytes{cluster="a", class="hdd"}', values: '11x180'}
+      - {series: 'eggs_registry_writable_capacity_bytes{cluster="a", class="hdd"}', values: '100x180'}
+      - {series: 'eggs_blocks_left_out_disks{cluster="a", node="blocks3"}', values: '0x180'}
+      - {series: 'eggs_gc_unrepaired_blocks{cluster="a", instance="g"}', values: '0x180'}
+      - {series: 'eggs_gc_repaired_blocks_total{cluster="a", instance="g"}', values: '7x180'}
+      - {series: 'eggs_gc_last_pass_timestamp_seconds{cluster="a", instance="g"}', values: '60+60x59 3600x59 7200x60'}
+      - {series: 'eggs_gc_last_scrub_timestamp_seconds{cluster="a", instance="g"}', values: '1x180'}
+      - {series: 'eggs_shard_queries_total{cluster="a", outcome="ok"}', values: '0+6000x180'}
+      - {series: 'eggs_shard_changes_total{cluster="a", outcome="deadline"}', values: '0+50x180'}
+      - {series: 'eggs_mount_failures_total{cluster="a", instance="m"}', values: '3x180'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS[1d]))
+        eval_time: 180m
+        exp_samples: []
   - name: EggsfsDataUnreadable
     interval: 1m
     input_series:

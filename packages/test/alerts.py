@@ -1,7 +1,11 @@
-"""Breaks a cluster in the way that each alert is about, and sees the alert fire and clear in Prometheus: alerts.py PROGRAMS [NAME...]
+"""Tests the alerts of Prometheus: alerts.py PROGRAMS [--short | NAME...]
 
-A name chooses a case of alerts_cases.py, or the case of an alert. Without names, all cases run for about 15 minutes. In the end, each query
-of the Grafana boards has to give an answer. Prometheus gets the rules of the package with shortened times, and discovers the servers.
+1. promtool runs each rule on the made-up series of packages/monitoring/tests.yml.
+2. Prometheus watches a real cluster, with shortened times in the rules. It must find each series that the rules need, and raise no alert.
+3. Each case of alerts_cases.py breaks that cluster, and its alerts must fire and clear. `--short` runs only a few quick cases.
+   A name chooses a case, or the cases of an alert.
+4. Each query of the Grafana boards has to give an answer.
+
 The test needs root. It has its own namespaces and keeps all files in memory, so it leaves nothing behind.
 """
 import json
@@ -14,12 +18,14 @@ import time
 import urllib.parse
 import urllib.request
 
-from alerts_cases import CASES
+from alerts_cases import CASES, SHORT_CASES
 from alerts_cluster import HTTP_PORT, MOUNT_HTTP_PORT, SERVERS, Cluster, mount_tmpfs, run, wait_for
+from alerts_rules import ALERTS, PARTS, RULES, list_needed_series, require_each_alert, run_rule_tests
 
-PARTS = pathlib.Path(__file__).parent.parent / 'monitoring'
 # An alert has to fire for this long. With a shortened `for`, a passing state would raise it too.
 FIRING_S = 10
+# A recorded rate needs some scrapes before it has a value.
+SERIES_WAIT_S = 30
 SECONDS = {'s': 1, 'm': 60, 'h': 3600, 'd': 86400}
 # Nothing of these has happened, so nothing is there to be shown.
 WITHOUT_DATA = {'eggs_cache_', 'eggs_blocks_refusals_total', 'eggs_registry_finding_severity'}
@@ -45,7 +51,7 @@ class Prometheus:
 
     def __init__(self, directory, token):
         rules = directory / 'rules.yml'
-        rules.write_text(shortened((PARTS / 'rules.yml').read_text()))
+        rules.write_text(shortened(RULES))
         text = (PARTS / 'prometheus.yml').read_text().replace('_interval: 15s', '_interval: 1s')
         text = text.replace('/usr/share/eggsfs/monitoring/rules.yml', str(rules)).replace('10.0.0.9:7085', f'127.0.0.1:{MOUNT_HTTP_PORT}')
         for number in range(3):
@@ -86,6 +92,17 @@ def fires_and_clears(cluster, prometheus, name):
     told(f'{name}: fired and cleared {", ".join(sorted(alerts))}' + (f' (also {", ".join(sorted(others))})' if others else ''))
 
 
+def rules_find_their_series(prometheus):
+    """A rule with a wrong name of a metric or label is no error for Prometheus. It just never fires."""
+    needed = list_needed_series()
+    deadline = time.monotonic() + SERIES_WAIT_S
+    while missing := [selector for selector in needed if not prometheus.ask('query', query=selector)['result']]:
+        if time.monotonic() > deadline:
+            sys.exit(f'the rules need series that the cluster does not export: {", ".join(missing)}')
+        time.sleep(1)
+    told(f'found series for all {len(needed)} selectors of the rules')
+
+
 def boards_have_answers(cluster, prometheus):
     # A counter with labels appears with the first request of its kind.
     (cluster.mounted / 'directory').mkdir()
@@ -102,11 +119,10 @@ def boards_have_answers(cluster, prometheus):
 
 
 def chosen_cases(names):
-    ruled = set(re.findall(r'- alert: (\w+)', (PARTS / 'rules.yml').read_text()))
-    covered = {alert for alerts, _ in CASES.values() for alert in alerts}
-    if ruled != covered:
-        sys.exit(f'alerts without a case: {sorted(ruled - covered)}; alerts without a rule: {sorted(covered - ruled)}')
-    if unknown := names - covered - set(CASES):
+    require_each_alert('a case in alerts_cases.py', {alert for alerts, _ in CASES.values() for alert in alerts})
+    if names == {'--short'}:
+        names = SHORT_CASES
+    if unknown := names - ALERTS - set(CASES):
         sys.exit(f'neither an alert nor a case: {", ".join(sorted(unknown))}; the cases are {", ".join(CASES)}')
     return [name for name, (alerts, _) in CASES.items() if not names or names & {name, *alerts}]
 
@@ -125,6 +141,8 @@ def main():
         sys.exit(__doc__)
     cases = chosen_cases(set(sys.argv[2:]))
     enter_namespaces()
+    run_rule_tests()
+    told(f'all {len(ALERTS)} alerts pass their tests on made-up series')
     directory = pathlib.Path('/dev/shm')
     mount_tmpfs(directory, '4G')
     cluster = Cluster(pathlib.Path(sys.argv[1]).resolve(), directory)
@@ -133,6 +151,7 @@ def main():
     try:
         wait_for('silence at the start', prometheus.is_silent, 3)
         told(f'Prometheus found {len(SERVERS)} servers and a mount')
+        rules_find_their_series(prometheus)
         for name in cases:
             fires_and_clears(cluster, prometheus, name)
     except AssertionError:

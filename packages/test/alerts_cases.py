@@ -12,6 +12,8 @@ from alerts_cluster import BLOCKS, HTTP_PORT, REGISTRIES, REGISTRY_PORT, SHARDS,
 
 # By name: the alerts of a case, and its context manager.
 CASES = {}
+# The cases of `--short`. They are quick, and their alerts read different things: findings of the registry, space, clocks and outcomes.
+SHORT_CASES = {'collector_down', 'all_disks_nearly_full', 'clock_wrong', 'metadata_disks_slow'}
 
 
 def fires(*alerts):

@@ -146,8 +146,14 @@ upgrade-test: test-programs
 upgrade-long-test: test-programs ## `make upgrade-test` with 40 rounds and more kinds of faults
 	@scripts/upgrade.sh $(or $(ROUNDS),40) hunt,behind,kill,pause,partition,roll,members,replace,power $(OLD)
 
-alerts-test: build ## breaks a cluster, and looks for the alerts in Prometheus
-	@scripts/deps.sh test cluster-test
+alerts-test: build ## tests each alert on made-up series, and a few on a real cluster; needs root
+	$(call require,$(IS_ROOT),root)
+	@scripts/deps.sh alerts
+	python3 packages/test/alerts.py $(BIN) --short
+
+alerts-long-test: build ## breaks a real cluster for each alert; needs root; ARGS=host_down for one case
+	$(call require,$(IS_ROOT),root)
+	@scripts/deps.sh alerts
 	python3 packages/test/alerts.py $(BIN) $(ARGS)
 
 ## A longer search, outside of `make test-all`

@@ -1,5 +1,5 @@
-//! Alert rules and Grafana boards: their metrics exist, each alert is tested and described, and
-//! Prometheus accepts them.
+//! Alert rules and Grafana boards: their metrics are documented, and each alert is described.
+//! `packages/test/alerts.py` runs them in Prometheus.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -65,21 +65,12 @@ fn the_page_of_alerts_is_current() -> Result<()> {
 }
 
 #[test]
-fn each_health_code_raises_an_alert_and_each_alert_has_a_test() -> Result<()> {
+fn each_health_code_raises_an_alert() -> Result<()> {
     let rules = read("packages/monitoring/rules.yml")?;
     let health = read("docs/operate/health.md")?;
     let codes = health.lines().filter_map(|line| line.strip_prefix("## "));
     let silent: Vec<&str> = codes.filter(|code| !rules.contains(code)).collect();
     assert!(silent.is_empty(), "no alert mentions {silent:?}");
-
-    let tests = read("packages/monitoring/tests.yml")?;
-    let tested = tests
-        .lines()
-        .filter_map(|line| line.strip_prefix("  - name: "));
-    let tested: BTreeSet<&str> = tested.collect();
-    let alerts: BTreeSet<&str> = alerts(&rules).iter().map(|(name, _)| *name).collect();
-    assert!(alerts.len() > 20);
-    assert_eq!(alerts, tested);
     Ok(())
 }
 
@@ -139,18 +130,5 @@ fn rules_and_boards_ask_for_metrics_that_exist() -> Result<()> {
         assert!(unknown.is_empty(), "{unknown:?} in {expression}");
         assert!(!metrics.is_empty() || expression.contains("ALERTS") || expression.contains("up{"));
     }
-    Ok(())
-}
-
-/// `tests.yml` has made-up series for each alert.
-#[test]
-fn alerts_fire_and_clear_in_prometheus() -> Result<()> {
-    let output = Command::new("promtool")
-        .args(["test", "rules", "tests.yml"])
-        .current_dir(root().join("packages/monitoring"))
-        .output()
-        .context("run promtool: `make test STAGES=cluster-test` installs it")?;
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{said}");
     Ok(())
 }
