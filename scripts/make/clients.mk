@@ -47,6 +47,10 @@ applications: build
 applications-test: build ## the same, and leaves the page as it is
 	python3 chaos/applications/run.py --programs $(BIN) --check $(ARGS)
 
-databases-test: build ## takes SQLite, RocksDB, LMDB, DuckDB and PostgreSQL through faults; needs root; ARGS='--fault full_quota'
+databases-test: build ## takes each of SQLite, RocksDB, LMDB, DuckDB and PostgreSQL through a fault that SEED chooses; needs root
+	$(call require,$(IS_ROOT),root)
+	cd chaos/applications && python3 -B -m databases --programs $(BIN) --short $(ARGS)
+
+databases-long-test: build ## takes all of them through each fault; needs root; ARGS='--fault full_quota' for one
 	$(call require,$(IS_ROOT),root)
 	cd chaos/applications && python3 -B -m databases --programs $(BIN) $(ARGS)

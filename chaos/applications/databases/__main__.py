@@ -1,5 +1,6 @@
 """Runs all databases at once on a mount with the policy `edit on`, and takes them through one fault after the other.
 
+With --short, each fault meets only one database, and each database one fault. EGGS_SEED chooses the pairs.
 Needs root. Fails unless each database has each commit that it has acknowledged, and no part of a later one.
 """
 import argparse
@@ -20,6 +21,9 @@ HERE = Path(__file__).resolve().parent
 VENV = Path(os.environ.get('EGGSFS_CACHE', Path.home() / '.cache/eggsfs')) / 'databases'
 # Each database commits so often before a fault. That spans some checkpoints and compactions.
 COMMITS = 40
+# Together, the fast databases go on committing while the test waits for the slowest. Alone, they need more commits to reach a checkpoint.
+# The write-ahead log of SQLite has its first one after 125.
+COMMITS_ALONE = 150
 WAIT_SECONDS = 600
 MIB = 1 << 20
 
@@ -69,7 +73,7 @@ class Program:
 
 
 class Site:
-    """A cluster with two hosts. The databases are in /db/live."""
+    """A cluster with two hosts. The databases are in /db/live, and programs run for those that `engines` names."""
 
     def __init__(self, running):
         self.cluster, self.scratch = running, running.place / 'scratch'
@@ -78,6 +82,7 @@ class Site:
         self.mounts = [running.mount(f'host{number}') for number in range(2)]
         for words in 'mkdir /db /db/live', 'policy set /db edit on', 'mkdir' + ''.join(f' /db/live/{name}' for name in ENGINES):
             running.cli(*words.split())
+        self.engines = list(ENGINES)
         self.run('create', 0)
 
     def folder(self, host, name='live'):
@@ -87,7 +92,7 @@ class Site:
     def programs(self, action, host, name='live'):
         with contextlib.ExitStack() as stack:
             started = []
-            for engine in ENGINES:
+            for engine in self.engines:
                 started.append(Program(action, engine, self.folder(host, name), self.scratch))
                 stack.callback(started[-1].kill)
             yield started
@@ -105,22 +110,22 @@ class Site:
     def writers(self, host):
         """They have committed when the block begins, and are killed at its end."""
         with self.programs('write', host) as programs:
-            commit_more(programs)
+            commit_more(programs, COMMITS_ALONE if len(programs) == 1 else COMMITS)
             yield programs
 
     def verify(self, host, acknowledged, name='live'):
-        for engine, wanted, found in zip(ENGINES, acknowledged, self.run('read', host, name)):
+        for engine, wanted, found in zip(self.engines, acknowledged, self.run('read', host, name)):
             if found < wanted:
                 raise SystemExit(f'{engine} has acknowledged {wanted} commits, and has only {found}')
-        print('   ', ', '.join(f'{engine} {count}' for engine, count in zip(ENGINES, acknowledged)), flush=True)
+        print('   ', ', '.join(f'{engine} {count}' for engine, count in zip(self.engines, acknowledged)), flush=True)
 
 
 def last_commits(programs):
     return [program.commits()[-1] for program in programs]
 
 
-def commit_more(programs):
-    for program, goal in [(program, len(program.commits()) + COMMITS) for program in programs]:
+def commit_more(programs, count=COMMITS):
+    for program, goal in [(program, len(program.commits()) + count) for program in programs]:
         program.wait_for_commits(goal)
 
 
@@ -189,6 +194,23 @@ FAULTS = {fault.__name__: fault for fault in (
     killed_program, move_to_another_host, snapshot_with_a_clone, full_quota, change_of_leaders, killed_mount)}
 
 
+def pair_engines(seed):
+    """Returns one database for each fault. Six seeds in a row give all pairs."""
+    engines = list(ENGINES)
+    assert len(engines) == len(FAULTS), 'the short form needs as many faults as databases'
+    return {fault: [engines[(seed + number) % len(engines)]] for number, fault in enumerate(FAULTS)}
+
+
+def run_faults(programs, plan):
+    with cluster.running(programs, '--no-mount', '--meta-replicas=3') as running:
+        site = Site(running)
+        for fault, engines in plan:
+            print(time.strftime('%H:%M:%S'), fault.replace('_', ' '), flush=True)
+            site.engines = engines
+            FAULTS[fault](site)
+        running.cli('fsck')
+
+
 def install():
     subprocess.run([HERE.parents[2] / 'scripts/deps.sh', 'databases'], check=True)
     if not (VENV / 'bin/python').exists():
@@ -201,14 +223,18 @@ def main():
     parser = argparse.ArgumentParser(prog='databases', description=__doc__)
     parser.add_argument('--programs', type=Path, help='folder with eggsrun and the other programs')
     parser.add_argument('--fault', action='append', choices=FAULTS, help='only this one; may be repeated')
+    parser.add_argument('--short', action='store_true', help='only one database for each fault')
     options = parser.parse_args()
+    seed = int(os.environ.get('EGGS_SEED', '0'))
+    engines = pair_engines(seed) if options.short else dict.fromkeys(FAULTS, list(ENGINES))
     install()
-    with cluster.running(options.programs, '--no-mount', '--meta-replicas=3') as running:
-        site = Site(running)
-        for name in options.fault or FAULTS:
-            print(name.replace('_', ' '), flush=True)
-            FAULTS[name](site)
-        running.cli('fsck')
+    try:
+        run_faults(options.programs, [(fault, engines[fault]) for fault in options.fault or FAULTS])
+    except (Exception, SystemExit):
+        stage = f'databases-test SEED={seed}' if options.short else 'databases-long-test'
+        chosen = ' '.join(f'--fault {fault}' for fault in options.fault or ())
+        print(f'repeat: make test STAGES={stage}' + (f" ARGS='{chosen}'" if chosen else ''), file=sys.stderr)
+        raise
     print('each acknowledged commit is there')
 
 
