@@ -2,7 +2,7 @@
 
 # With jemalloc, the export of traces, and a RocksDB that is compiled and linked statically.
 BUILD_DIST := ROCKSDB_COMPILE=1 scripts/portable.sh cargo build --profile dist --locked --workspace \
-	--features jemalloc,eggs-trace/otlp
+	--no-default-features --features jemalloc,eggs-trace/otlp
 dist:
 	@scripts/deps.sh build
 	$(BUILD_DIST) $(addprefix --bin ,$(PROGRAMS))

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use cargo_metadata::{Dependency, DependencyKind, MetadataCommand, TargetKind};
 
 use crate::root;
@@ -348,6 +349,33 @@ fn dependencies_point_one_way() -> Result<()> {
         }
     }
     assert!(problems.is_empty(), "{problems:#?}");
+    Ok(())
+}
+
+/// Lists each crate with its features, as cargo builds it along these kinds of dependencies.
+fn list_built_crates(edges: &str) -> Result<BTreeSet<String>> {
+    let tree = Command::new("cargo")
+        .args(["tree", "--locked", "--workspace", "--edges", edges])
+        .args(["--prefix=none", "--format={p} [{f}]"])
+        .current_dir(root())
+        .output()?;
+    ensure!(tree.status.success(), "{}", tree.stderr.escape_ascii());
+    let tree = String::from_utf8(tree.stdout)?;
+    let crates = tree.lines().map(|line| line.trim_end_matches(" (*)"));
+    Ok(crates.map(str::to_owned).collect())
+}
+
+/// If a test turns on one more feature of a crate, `make test` after `make run` compiles that crate
+/// again, and all crates that depend on it.
+#[test]
+fn programs_and_tests_share_their_dependencies() -> Result<()> {
+    let of_programs = list_built_crates("normal,build")?;
+    let of_tests = list_built_crates("normal,build,dev")?;
+    let built_twice: Vec<_> = of_programs.difference(&of_tests).collect();
+    assert!(
+        built_twice.is_empty(),
+        "tests need more features of {built_twice:#?}: add them to chaos/harness/Cargo.toml"
+    );
     Ok(())
 }
 
