@@ -105,7 +105,8 @@ impl ObjectTree {
             let Some(dir) = dir.map_err(key_error(key))? else {
                 return Ok(());
             };
-            // A key that a mount has deleted has no marker that would stop the shard from restoring.
+            // A key that a mount has deleted has no marker that would stop the shard from
+            // restoring.
             let since = match self.is_absence_above(key, inode).await? {
                 true => Time(u64::MAX),
                 false => self.versioning.since(),

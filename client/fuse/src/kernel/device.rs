@@ -1,4 +1,5 @@
-//! A descriptor of `/dev/fuse`, for the messages that go around the session of `fuser`. See fuse(4).
+//! A descriptor of `/dev/fuse`, for the messages that go around the session of `fuser`. See
+//! fuse(4).
 
 #![allow(unsafe_code)]
 

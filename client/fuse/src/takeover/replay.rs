@@ -24,6 +24,8 @@ const FUSE_INIT: u32 = 26;
 const FUSE_SETLKW: u32 = 33;
 /// The number of requests that the kernel has not sent.
 const OWN_REQUEST: u64 = u64::MAX >> 2 << 1;
+/// The session sends only short answers and notifications to the socket.
+const ANSWER_BYTES_MAX: usize = 256;
 
 /// The requests that an earlier daemon has read and not answered.
 pub(crate) enum UnansweredRequests {
@@ -53,9 +55,12 @@ pub(crate) fn serve_device(
     let waiters = match unanswered {
         UnansweredRequests::LockWaits(waiters) => waiters,
         UnansweredRequests::KeptByKernel => {
-            // This goes to the socket, and from there to the kernel before the session reads the
-            // device. Later, the kernel would also repeat requests that this daemon has read.
+            // The session writes this to the socket. It must reach the kernel before the session
+            // reads the device, or the kernel would also repeat requests that this daemon has read.
             session.notifier().resend()?;
+            let mut notification = [0; ANSWER_BYTES_MAX];
+            let len = rustix::io::retry_on_intr(|| rustix::io::read(&socket, &mut notification))?;
+            device.send(&notification[..len])?;
             Vec::new()
         }
     };
@@ -96,7 +101,7 @@ pub(crate) fn serve_device(
 /// Passes answers and notifications on to the kernel. Returns true at the answer to an own request,
 /// and false when no thread uses the other end any more.
 fn forward_answers(socket: &OwnedFd, device: &FuseDevice) -> bool {
-    let mut answer = [0; 256];
+    let mut answer = [0; ANSWER_BYTES_MAX];
     loop {
         match rustix::io::read(socket, &mut answer) {
             // A reset reports an unread request, and comes before the remaining answers.
