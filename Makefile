@@ -28,7 +28,7 @@ clean: ## removes everything that was compiled
 # scripts/stages.sh runs targets one after the other, and those with a + beside them, with the processor time that is left.
 TEST_STAGES := deps-test test-programs unit readme-test
 # What CI adds: the stages that find most for their time, and that need no further build of our crates.
-CI_STAGES := test-programs +check +doc-test +book +kmod-codec promise-test fault-test search-test compatibility-test
+CI_STAGES := test-programs +check +doc-test +book +kmod-codec promise-test fault-test compatibility-test
 # The cheaper ones come first. None runs in the background, so each has the machine to itself.
 ALL_STAGES := check doc-test book unit readme-test search-test raft-crash sim-test sim-bugs mount-bugs promise-test fault-test cluster-test \
 	compatibility-test chaos-test upgrade-test alerts-test databases-test nfs-test s3-test python-test interfaces-test applications-test \

@@ -53,17 +53,17 @@ fault-test: test-programs ## runs the other cluster tests that find most: mixed 
 	@scripts/deps.sh fault-test
 	$(call nextest,faults) -E '$(FAULT_TESTS)' $(ARGS)
 
+## Further parts of `make test-all` and `make test-release`
+
 search-test: test-programs ## runs the simulations and power cuts that are too long for `unit`
 	$(call nextest,search) $(ARGS)
-
-## Further parts of `make test-all`
 
 # The programs of `make dist` need eggstests beside them, because it injects the faults.
 on_dist = ln -sf $(BIN)/eggstests $(DIST)/ && EGGS_BIN_DIR=$(DIST) $(call nextest,promises) -E '$(1)' $(ARGS)
 dist-test: dist test-programs ## tries the promises of the README on the programs of `make dist`
 	$(call on_dist,$(README_TESTS))
 
-dist-long-test: dist test-programs ## the same with all other promises; part of `make test-release`
+dist-long-test: dist test-programs ## the same with all other promises
 	$(call on_dist,$(PROMISE_TESTS) - $(README_TESTS))
 
 cluster-test: test-programs ## runs all remaining cluster tests

@@ -16,8 +16,14 @@ fn simulate(arguments: &[&str]) -> String {
     said
 }
 
+/// Each search also tries the seeds that have ever failed.
 #[test]
 fn two_mounts_keep_their_promises() {
+    simulate(&["search", "150"]);
+}
+
+#[test]
+fn two_mounts_keep_their_promises_in_a_long_search() {
     simulate(&["search", "1500"]);
 }
 

@@ -13,12 +13,14 @@ fn is_promise(id: &str) -> bool {
     number.is_some_and(|number| number.parse::<u8>().is_ok())
 }
 
-/// Returns true if the harness has this module of tests, or this `module::test`.
+/// Returns true if the harness has this module of tests, this `module::submodule`, or this
+/// `module::test`.
 fn is_cluster_test(name: &str) -> bool {
     let (module, function) = name.split_once("::").unwrap_or((name, ""));
     let place = root().join("chaos/harness/tests/harness").join(module);
     let Ok(text) = fs::read_to_string(place.with_extension("rs")) else {
-        return function.is_empty() && place.join("mod.rs").is_file();
+        let file = if function.is_empty() { "mod" } else { function };
+        return place.join(file).with_extension("rs").is_file();
     };
     let opening = if function.is_empty() { "" } else { "(" };
     let beginnings = ["#[test]\nfn", ")]\nasync fn"];
