@@ -107,8 +107,9 @@ NEMESES_PASSING := none,kill,pause,hunt,roll,rot,partition,flaky,clock,full,slow
 NEMESES_OF_REPLICAS := replace,members,lost,behind,reset,copies,survivor
 NEMESES_OF_FILES := none,kill,rot,still,domains,filled,ruin
 NEMESES_OF_VERSIONS := drain,restore
-# draw LIST: one of its entries, chosen by the seed.
-draw = $(shell echo $(1) | awk -F, '{ print $$($(SEED) % NF + 1) }')
+COMMA := ,
+# draw LIST: one of its entries other than `none`, chosen by the seed.
+draw = $(shell echo $(patsubst none$(COMMA)%,%,$(1)) | awk -F, '{ print $$($(SEED) % NF + 1) }')
 
 chaos-test: tools ## runs one kind of fault from each part of `make chaos`; SEED=N chooses them
 	@scripts/deps.sh cluster-test
