@@ -8,6 +8,7 @@ import argparse
 import mmap
 import os
 import random
+import re
 import sys
 import tempfile
 import time
@@ -15,7 +16,7 @@ from collections import Counter
 from pathlib import Path
 
 from counters import read_counters, read_wakeups
-from jobs import NOISE, Jobs, run
+from jobs import NOISE, SAMPLES, Jobs, run
 
 COLUMNS = "entries", "queries", "block requests", "FUSE requests"
 # For each second: a late draft, renewals of leases and policies, and the lookups of a path after each time-out of the kernel.
@@ -26,6 +27,9 @@ DELEGATED_TIMERS, THREAD_TIMERS, DELEGATED_THREAD_TIMERS = (6, 30, 40, 120), (1,
 # A walk has listed up to twenty directories that it has not entered yet. After each time-out, the kernel asks for them again.
 WALK_TIMERS = 1, 30, 0, 500
 CALLS, ATTEMPTS = 200, 3
+# After a change of a directory, Linux 6.18 forgets its mode, and asks for it before the next path leads through it. Linux 7.3 keeps
+# the mode. No mount can save this request.
+KERNEL_FORGETS_MODE = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]] < [7, 3]
 
 
 class Meter:
@@ -47,14 +51,17 @@ class Meter:
         if value > limit:
             self.misses.append(f"{name}: {value} {what} exceed {limit:.0f}: {dict(sorted(counts.items()))}")
 
-    def job(self, name, budget, work, timers=TIMERS):
+    def job(self, name, budget, work, timers=TIMERS, changes=0):
+        """`changes` says how often the job changes a directory."""
         counts, seconds = self.count(work)
         for what, limit, each_second in zip(COLUMNS, budget, timers):
+            if what == "FUSE requests" and KERNEL_FORGETS_MODE:
+                limit += changes
             self.demand(name, what, counts[what], limit + each_second * (seconds + 0.2), counts)
         self.demand(name, "registry entries", counts["registry entries"], 2 * (seconds + 2), counts)
 
-    def calls(self, name, budget, call):
-        self.job(name, [CALLS * each for each in budget], lambda: [call(number) for number in range(CALLS)])
+    def calls(self, name, budget, call, changes=1):
+        self.job(name, [CALLS * each for each in budget], lambda: [call(number) for number in range(CALLS)], changes=CALLS * changes)
 
 
 def write(path, size, flags=0, mode=None):
@@ -84,14 +91,14 @@ def single_calls(meter, top):
     meter.calls("create", (1.05, 0, 0, 5), lambda it: write(f"0/{it}", 1000))
     meter.calls("create with O_EXCL", (2.05, 0, 0, 5), lambda it: write(f"1/{it}", 1000, os.O_EXCL))
     meter.calls("create 110 KB", (1.1, 0, 8, 5), lambda it: write(f"2/{it}", 110_000))
-    meter.calls("chmod", (1, 0, 0, 2), lambda it: os.chmod(f"0/{it}", 0o600))
+    meter.calls("chmod", (1, 0, 0, 2), lambda it: os.chmod(f"0/{it}", 0o600), changes=0)
     meter.calls("rename", (1, 0, 0, 3), lambda it: os.rename(f"0/{it}", f"0/new{it}"))
-    meter.calls("rename between directories", (1, 0, 0, 3), lambda it: os.rename(f"0/new{it}", f"1/new{it}"))
+    meter.calls("rename between directories", (1, 0, 0, 3), lambda it: os.rename(f"0/new{it}", f"1/new{it}"), changes=2)
     meter.calls("unlink", (1, 0, 0, 2), lambda it: os.unlink(f"2/{it}"))
     meter.calls("mkdir", (1, 0, 0, 2), lambda it: os.mkdir(f"{it // 20}/below{it}"))
     meter.calls("rmdir", (1, 1, 0, 3), lambda it: os.rmdir(f"{it // 20}/below{it}"))
-    meter.calls("temporary name, attributes, rename", (4.05, 0, 0, 10), write_and_rename)
-    meter.calls("temporary name, attributes, link", (5.05, 3, 0, 13), write_and_link)
+    meter.calls("temporary name, attributes, rename", (4.05, 0, 0, 10), write_and_rename, changes=2)
+    meter.calls("temporary name, attributes, link", (5.05, 3, 0, 13), write_and_link, changes=3)
     os.chdir("/")
 
 
@@ -104,7 +111,7 @@ def pack_numpy(meter, top):
 def whole_jobs(meter, top):
     jobs = pack_numpy(meter, top)
     # The kernel asks for the mode before each `chown`, to clear set-id bits (ADR 106).
-    meter.job("tar x", (3850, 400, 3852, 22_000 + jobs.files), jobs.unpack)
+    meter.job("tar x", (3850, 400, 3852, 22_000 + jobs.files), jobs.unpack, changes=jobs.files)
     # The kernel forgets a tree that another client has moved, so the first import is cold.
     run(f"eggscli mv /{top.name}/site /{top.name}/moved && ! test -e {jobs.site}")
     jobs.site = top / "moved"
@@ -114,11 +121,11 @@ def whole_jobs(meter, top):
     for name in "find", "find again":
         meter.job(name, (2, 180, 0, 720), jobs.find, WALK_TIMERS)
     assert not run(f"find {jobs.site} -newer {jobs.archive}"), "a late close has changed the time of a directory"
-    meter.job("rm -r", (1720, 200, 0, 4800), jobs.remove)
+    meter.job("rm -r", (1720, 200, 0, 4800), jobs.remove, changes=jobs.files)
 
 
 def threads(meter, top):
-    meter.job("samples", (700, 200, 4000, 12_500), Jobs(top, None, 0).write_samples, THREAD_TIMERS)
+    meter.job("samples", (700, 200, 4000, 12_500), Jobs(top, None, 0).write_samples, THREAD_TIMERS, changes=SAMPLES)
 
 
 def delegated_jobs(meter, top):
@@ -129,12 +136,12 @@ def delegated_jobs(meter, top):
         return lambda: (work(), run(f"sync {top} $(find {top} -mindepth 1 -maxdepth 1)"))
 
     jobs = pack_numpy(meter, top)
-    meter.job("tar x, delegated", (150, 200, 600, 22_000 + jobs.files), synced(jobs.unpack), DELEGATED_TIMERS)
+    meter.job("tar x, delegated", (150, 200, 600, 22_000 + jobs.files), synced(jobs.unpack), DELEGATED_TIMERS, changes=jobs.files)
     run(f"eggscli ls /{top.name}/site")  # another client ends the delegation
     assert not run(f"find {jobs.site} -newer {jobs.archive}"), "a batch has changed the time of a directory"
     time.sleep(2)  # the mount does not acquire a recalled directory at once
-    meter.job("rm -r, delegated", (50, 200, 0, 4800), synced(jobs.remove), DELEGATED_TIMERS)
-    meter.job("samples, delegated", (150, 200, 1000, 12_500), synced(jobs.write_samples), DELEGATED_THREAD_TIMERS)
+    meter.job("rm -r, delegated", (50, 200, 0, 4800), synced(jobs.remove), DELEGATED_TIMERS, changes=jobs.files)
+    meter.job("samples, delegated", (150, 200, 1000, 12_500), synced(jobs.write_samples), DELEGATED_THREAD_TIMERS, changes=SAMPLES)
 
 
 def large_reads(meter, top):
