@@ -68,6 +68,7 @@ impl Replica {
             let progress = Progress {
                 matched: matched.map(LogId::index),
                 heard: heard.into_iter().chain(probe).min(),
+                is_stalled: self.stalls.is_stalled(*node, matched),
             };
             (*node, progress)
         });

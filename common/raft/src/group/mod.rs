@@ -20,6 +20,7 @@ use eggs_trace::fallible_step;
 use futures::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
+use openraft::raft::VoteProgress;
 use tokio::time::Instant;
 
 use crate::counters::EntryCause;
@@ -28,6 +29,7 @@ use crate::group::members::{Members, Progress};
 use crate::group::proposer::Proposer;
 use crate::group::read_index::ReadIndexes;
 use crate::history::fork_guard::ForkGuard;
+use crate::net::Stalls;
 use crate::node::catch_up::CatchUps;
 use crate::node::space::PeerSpace;
 use crate::published::PublishedState as _;
@@ -35,7 +37,7 @@ use crate::quiesce::{PeerMonitor, QuiesceState, ReplicaView, WakeResult};
 use crate::storage::kv::{Bug, planted};
 use crate::storage::log::GroupLog;
 use crate::storage::state::{GroupReader, Raft, ReclaimState, RestoreStatus, StateDb};
-use crate::types::TypeConfig;
+use crate::types::{TypeConfig, Vote};
 use crate::{LeaderLease, ProposeError, ReadError, Timing};
 
 /// Delay before the leader asks a quorum again to confirm its leadership.
@@ -72,6 +74,7 @@ pub(crate) struct Replica {
     pub(crate) steady_clock: parking_lot::Mutex<eggs_machine::SteadyClock>,
     pub(crate) monitor: Arc<PeerMonitor>,
     pub(crate) catch_ups: Arc<CatchUps>,
+    pub(crate) stalls: Arc<Stalls>,
 }
 
 impl Replica {
@@ -142,6 +145,7 @@ type ServerWatch =
 
 pub struct LeaderWatch {
     metrics: ServerWatch,
+    votes: VoteProgress<TypeConfig>,
     current: Leadership,
 }
 
@@ -159,10 +163,18 @@ impl LeaderWatch {
     /// stopped.
     pub async fn changed(&mut self) -> Option<Leadership> {
         loop {
-            let now = self.current();
+            let (now, vote, own) = {
+                let metrics = self.metrics.borrow_watched();
+                (leadership_of(&metrics), metrics.vote, metrics.id)
+            };
             if now != self.current {
                 self.current = now;
                 return Some(now);
+            }
+            // The metrics of a follower change with each message of its leader. Its vote does not.
+            if now.leader.is_some_and(|leader| leader.get() != own) {
+                let has_changed = |stored: &Option<Vote>| *stored != Some(vote);
+                self.votes.wait_until(has_changed).await.ok()?;
             }
             self.metrics.changed().await.ok()?;
         }
@@ -476,6 +488,10 @@ impl Group {
     pub fn watch_leader(&self) -> LeaderWatch {
         let metrics = self.replica.raft.server_metrics();
         let current = leadership_of(&metrics.borrow_watched());
-        LeaderWatch { metrics, current }
+        LeaderWatch {
+            metrics,
+            votes: self.replica.raft.watch_vote_progress(),
+            current,
+        }
     }
 }

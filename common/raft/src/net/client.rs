@@ -24,12 +24,13 @@ use super::channel::PeerChannel;
 use super::checkpoint::{self, CheckpointTarget};
 use super::commit_index::{AnnouncedCommit, CommitDelay, CommitNotices, committed_end};
 use super::consensus::AppendAnswer;
+use super::stalls::Stalls;
 use super::wire::{PeerRequest, PeerResponse};
 use crate::node::catch_up::CatchUps;
 use crate::storage::log::GroupLog;
 use crate::storage::state::{Checkpoint, ReclaimState, Snapshot};
 use crate::types::{TypeConfig, Vote};
-use crate::{Timing, Transport};
+use crate::{Timing, Transport, TransportError};
 
 /// Time limit for a follower to append entries durably.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
@@ -98,6 +99,7 @@ pub(crate) struct GroupNetwork {
     pub(crate) reclaimed: ReclaimState,
     pub(crate) log: GroupLog,
     pub(crate) catch_ups: Arc<CatchUps>,
+    pub(crate) stalls: Arc<Stalls>,
     /// The commit index that each peer has received, shared by all clients to it.
     pub(crate) announced: BTreeMap<u64, Arc<AnnouncedCommit>>,
 }
@@ -207,6 +209,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                     .call_as_leader(self.net.group, request, timeout)
                     .await;
             }
+        }
+        if let Err(TransportError::Timeout(_)) | Ok(PeerResponse::Late) = asked
+            && let Some(first) = rpc.entries.first()
+        {
+            self.net.stalls.record_timeout(*peer, first.log_id);
         }
         match asked.map_err(|error| self.unreachable(error))? {
             PeerResponse::Append(answer) => {

@@ -17,16 +17,34 @@ use crate::types::{SnapshotMeta, TypeConfig, Vote};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WireVote {
     term: u64,
-    /// No release sends `None`. A disk has this number without the byte of the option.
-    node: Option<u64>,
+    node: VotedFor,
     committed: bool,
+}
+
+/// Has the bytes of an `Option<u64>` that must be `Some`. A disk has only the number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Option<u64>", into = "Option<u64>")]
+struct VotedFor(u64);
+
+impl TryFrom<Option<u64>> for VotedFor {
+    type Error = &'static str;
+
+    fn try_from(node: Option<u64>) -> Result<Self, Self::Error> {
+        node.map(Self).ok_or("the vote names no node")
+    }
+}
+
+impl From<VotedFor> for Option<u64> {
+    fn from(node: VotedFor) -> Self {
+        Some(node.0)
+    }
 }
 
 impl From<Vote> for WireVote {
     fn from(vote: Vote) -> Self {
         Self {
             term: vote.leader_id.term,
-            node: Some(vote.leader_id.voted_for),
+            node: VotedFor(vote.leader_id.voted_for),
             committed: vote.committed,
         }
     }
@@ -34,7 +52,7 @@ impl From<Vote> for WireVote {
 
 impl From<WireVote> for Vote {
     fn from(sent: WireVote) -> Self {
-        let mut vote = Self::new(sent.term, sent.node.unwrap_or_default());
+        let mut vote = Self::new(sent.term, sent.node.0);
         vote.committed = sent.committed;
         vote
     }
@@ -76,7 +94,7 @@ impl From<AppendMessage> for AppendEntriesRequest<TypeConfig> {
 pub(crate) enum AppendAnswer {
     /// The follower has all entries of the message.
     Success,
-    /// The follower has the entries up to this one. No release sends this.
+    /// No release sends this. It only keeps the numbers of the later variants.
     PartialSuccess(Option<StoredLogId>),
     /// The follower lacks the previous entry.
     Conflict,
@@ -103,13 +121,9 @@ impl AppendAnswer {
         self,
         request: &AppendEntriesRequest<TypeConfig>,
     ) -> Option<AppendResult<TypeConfig>> {
-        let sent = request.prev_log_id..=request.last_log_id();
         match self {
-            Self::Success => Some(Ok(*sent.end())),
-            Self::PartialSuccess(last) => {
-                let last = last.map(Into::into);
-                sent.contains(&last).then_some(Ok(last))
-            }
+            Self::Success => Some(Ok(request.last_log_id())),
+            Self::PartialSuccess(_) => None,
             Self::Conflict => {
                 let log_id = request.prev_log_id?;
                 Some(Err(AppendError::Conflict { log_id, hint: None }))
@@ -325,14 +339,16 @@ mod tests {
     }
 
     #[test]
-    fn partial_success_counts_only_within_the_request() {
-        let request = append(Some(6), &[7, 8]);
-        let result =
-            |index| AppendAnswer::PartialSuccess(Some(log_id(index).into())).into_result(&request);
-        for index in 6..=8 {
-            assert_eq!(result(index), Some(Ok(Some(log_id(index)))));
-        }
-        assert_eq!((result(5), result(9)), (None, None));
+    fn partial_success_is_refused() {
+        let answer = AppendAnswer::PartialSuccess(Some(log_id(7).into()));
+        assert_eq!(answer.into_result(&append(Some(6), &[7, 8])), None);
+    }
+
+    #[test]
+    fn vote_without_a_node_is_refused() {
+        let decode = |bytes| postcard::from_bytes::<WireVote>(bytes).map(Vote::from).ok();
+        assert_eq!(decode(&[3, 1, 0, 1]), Some(Vote::new_committed(3, 0)));
+        assert_eq!(decode(&[3, 0, 1]), None);
     }
 
     #[test]

@@ -15,6 +15,7 @@ mod hostile_tests;
 mod reachability;
 pub(crate) mod rpc_transport;
 mod server;
+mod stalls;
 #[cfg(test)]
 mod tests;
 pub(crate) mod transport;
@@ -24,6 +25,7 @@ pub(crate) use checkpoint::RECEIVER_SILENCE;
 pub(crate) use client::{GroupNetwork, PeerChannels};
 pub(crate) use commit_index::CommitNotices;
 pub(crate) use server::PeerServer;
+pub(crate) use stalls::Stalls;
 pub(crate) use wire::{
     PROBE_GROUP, PeerRequest, PeerResponse, ProbeRequest, ProbeResponse, QuiesceRequest,
     is_misdirected,

@@ -182,9 +182,11 @@ impl NodeBuilder {
             reclaimed: reclaimed.clone(),
             log: log.clone(),
             catch_ups: Arc::default(),
+            stalls: Arc::default(),
             announced: Default::default(),
         };
         let catch_ups = Arc::clone(&network.catch_ups);
+        let stalls = Arc::clone(&network.stalls);
         let node = self.config.node;
         let raft = Raft::new(
             node.get(),
@@ -240,6 +242,7 @@ impl NodeBuilder {
             quiesce_state: Arc::new(QuiesceState::new()),
             lease_reader,
             catch_ups,
+            stalls,
             steady_clock: parking_lot::Mutex::default(),
             monitor: Arc::clone(&self.monitor),
         });

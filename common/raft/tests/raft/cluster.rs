@@ -228,12 +228,21 @@ async fn leaders_are_spread_and_handed_over() {
         .await;
     }
     let group = cluster.group(0, 3);
-    let mut watch = group.watch_leader();
+    // The leader, its heir and the third replica each wait for the change in another way.
+    let watchers = [0, 1, 2].map(|index| {
+        let mut watch = cluster.group(index, 3).watch_leader();
+        tokio::spawn(async move {
+            while watch.changed().await.expect("it runs").leader != Some(node_id(1)) {}
+        })
+    });
     group.transfer_leader(node_id(1)).await;
-    eventually("the heir", async || {
-        (watch.changed().await?.leader == Some(node_id(1))).then_some(())
+    eventually("news of the heir", async || {
+        watchers.iter().all(|it| it.is_finished()).then_some(())
     })
     .await;
+    for watcher in watchers {
+        watcher.await.unwrap();
+    }
     assert_eq!(cluster.add(3, "a").await, 1);
     cluster.shutdown().await;
 }

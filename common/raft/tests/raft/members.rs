@@ -151,6 +151,34 @@ async fn lost_learner_is_harmless_and_removable() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_that_answers_heartbeats_but_takes_no_entries_makes_no_majority() {
+    let cluster = Cluster::start(3, 1).await;
+    cluster.add(0, "load").await;
+    let first = cluster.leader(0).await;
+    let stalled = (first + 1) % 3;
+    has_all(&cluster, stalled, 0, 1).await;
+    cluster.network.lose_large_frames(node_id(stalled), 4096);
+    cluster.add(0, &format!("load={}", "x".repeat(4096))).await;
+    let leader = eventually("heartbeats after a timeout of the entry", async || {
+        let leader = cluster.leader(0).await;
+        let status = cluster.group(leader, 0).status();
+        let progress = status.progress.get(&node_id(stalled))?;
+        (progress.is_stalled && progress.heard? < Duration::from_secs(1)).then_some(leader)
+    })
+    .await;
+    // Without the third voter, the group could commit nothing.
+    let healthy = node_id(3 - leader - stalled);
+    let remove = MemberStep::Remove(healthy);
+    let group = cluster.group(leader, 0);
+    let refused = group.change_members(remove, within(2_000)).await;
+    assert_eq!(refused, Err(ChangeError::NoMajority(healthy)));
+    cluster.network.heal();
+    cluster.change(0, remove).await;
+    assert_eq!(cluster.add(0, "load").await, 3);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_member_gets_a_checkpoint_and_keeps_its_place_over_a_restart() {
     let limits = Limits {
         checkpoint_entries: 50,

@@ -20,6 +20,8 @@ pub struct MemoryNetwork {
 struct NetworkState {
     nodes: BTreeMap<NodeId, Weak<Node>>,
     cut: BTreeSet<(NodeId, NodeId)>,
+    /// The size in bytes from which frames to a node get lost.
+    lost_from: BTreeMap<NodeId, usize>,
     frames: u64,
 }
 
@@ -58,8 +60,16 @@ impl MemoryNetwork {
         self.with(|inner| inner.cut.insert((from, to)));
     }
 
+    /// Drops the frames to a node that have at least so many bytes.
+    pub fn lose_large_frames(&self, to: NodeId, bytes: usize) {
+        self.with(|inner| inner.lost_from.insert(to, bytes));
+    }
+
     pub fn heal(&self) {
-        self.with(|inner| inner.cut.clear());
+        self.with(|inner| {
+            inner.cut.clear();
+            inner.lost_from.clear();
+        });
     }
 
     /// Number of frames sent so far.
@@ -95,7 +105,8 @@ impl Transport for MemoryTransport {
         let Some(node) = node else {
             return Err(TransportError::Unreachable(to, "not there".into()));
         };
-        if self.is_cut(self.from, to) {
+        let lost_from = self.network.with(|inner| inner.lost_from.get(&to).copied());
+        if self.is_cut(self.from, to) || lost_from.is_some_and(|bytes| body.len() >= bytes) {
             tokio::time::sleep(deadline).await;
             return Err(TransportError::Timeout(to));
         }

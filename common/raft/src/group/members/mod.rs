@@ -85,6 +85,8 @@ pub struct Progress {
     pub matched: Option<u64>,
     /// Time since its last response.
     pub heard: Option<Duration>,
+    /// It still lacks entries that it has not acknowledged in time, as when its disk hangs.
+    pub is_stalled: bool,
 }
 
 /// The leader's knowledge when it decides on a step.
@@ -115,9 +117,10 @@ pub(crate) enum ChangeStep {
 }
 
 impl ChangeContext {
+    /// True if a member has responded recently, and takes entries.
     fn is_fresh(&self, node: NodeId) -> bool {
-        let heard = |p: &Progress| p.heard.is_some_and(|ago| ago < FRESH);
-        node == self.node || self.progress.get(&node).is_some_and(heard)
+        let works = |p: &Progress| !p.is_stalled && p.heard.is_some_and(|ago| ago < FRESH);
+        node == self.node || self.progress.get(&node).is_some_and(works)
     }
 
     /// True if a member has nearly all entries and has responded recently.

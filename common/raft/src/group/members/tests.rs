@@ -18,6 +18,7 @@ fn change_context(voters: &[u32], learners: &[u32]) -> ChangeContext {
     let fine = Progress {
         matched: Some(100),
         heard: Some(Duration::ZERO),
+        is_stalled: false,
     };
     let all = voters.iter().chain(learners);
     ChangeContext {
@@ -76,7 +77,11 @@ fn learner_is_promoted_only_when_up_to_date() {
     *entry = Progress {
         matched: Some(100),
         heard: Some(FRESH),
+        is_stalled: false,
     };
+    assert_eq!(learning.decide_step(replace(3, 2)), behind);
+    let entry = learning.progress.get_mut(&node(3)).unwrap();
+    (entry.heard, entry.is_stalled) = (Some(Duration::ZERO), true);
     assert_eq!(learning.decide_step(replace(3, 2)), behind);
     learning.progress.remove(&node(3));
     assert_eq!(learning.decide_step(replace(3, 2)), behind);
