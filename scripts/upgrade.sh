@@ -13,7 +13,7 @@ fi
 older=${CARGO_TARGET_DIR:?}/upgrade/$commit
 newer=$CARGO_TARGET_DIR/upgrade/next-level
 
-# build_programs FOLDER OPTION...: shares the compiled dependencies, but leaves the programs of `make run` as they are.
+# build_programs FOLDER OPTION...: shares the compiled dependencies that have not changed, but leaves the programs of `make run` as they are.
 build_programs() {
     CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR cargo build --release --locked --workspace \
         --bin=eggs{shuckle,shard,cdc,blocks,gc,cli,fuse} --target-dir "$@"
@@ -27,5 +27,5 @@ build_programs "$newer" --features eggs-meta-server/next-level
 
 export EGGS_OLDER_PROGRAMS=$older/release EGGS_NEWER_PROGRAMS=$newer/release EGGS_UPGRADE_ROUNDS=$rounds
 cargo nextest run --release --locked --workspace --tests --no-capture --run-ignored only \
-    -E 'test(/^rolling_restart::/)'
+    -E 'test(/^(rolling_restart|mount_restarts)::/)'
 "$CARGO_TARGET_DIR/release/eggstests" run --older-programs "$older/release" --nemesis "$nemeses" --seed "${EGGS_SEED:-0}"

@@ -188,7 +188,7 @@ def identity_keeps_its_rights_to_open_files(mount):
 @check
 def unmounting_ends_the_mount_and_empties_the_store(mount):
     mount.stop(signal.SIGUSR1)
-    assert mount.ask('start', *mount.options, '--read-only') == -2, 'it has taken over with other options'
+    assert mount.try_start('--read-only') == -2, 'it has taken over with other options'
     mount.start()
     busy = os.open(mount.here, os.O_RDONLY)
     mount.stop(signal.SIGTERM)
@@ -198,4 +198,4 @@ def unmounting_ends_the_mount_and_empties_the_store(mount):
     mount.start()
     mount.stop(signal.SIGUSR1)
     subprocess.run(['umount', '--no-canonicalize', '--internal-only', mount.here], check=True)
-    assert mount.ask('start', *mount.options) == -1 and not mount.is_mounted() and mount.ask('names') == []
+    assert mount.try_start() == -1 and not mount.is_mounted() and mount.ask('names') == []

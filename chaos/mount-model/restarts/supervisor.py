@@ -24,7 +24,7 @@ class Supervisor:
         self.stored = {}
         self.daemon = None
 
-    def start(self, *options):
+    def start(self, program, *options):
         """Starts a daemon. Returns its number when it is ready, or minus one minus its exit code."""
         def pass_descriptors():
             for number, descriptor in enumerate(self.stored.values(), 3):
@@ -33,7 +33,7 @@ class Supervisor:
         variables = dict(os.environ, NOTIFY_SOCKET=self.address, LISTEN_FDS=str(len(self.stored)), LISTEN_FDNAMES=':'.join(self.stored))
         if not self.stored:
             del variables['LISTEN_FDNAMES']
-        command = ['sh', '-c', 'LISTEN_PID=$$ exec "$@"', 'sh', 'eggsfuse', '--mount', self.point, *options]
+        command = ['sh', '-c', 'LISTEN_PID=$$ exec "$@"', 'sh', program, '--mount', self.point, *options]
         self.daemon = subprocess.Popen(command, env=variables, stdin=subprocess.DEVNULL, stdout=sys.stderr, close_fds=False, preexec_fn=pass_descriptors)
         while self.daemon.poll() is None:
             if self.receive(0.01) == 'ready':

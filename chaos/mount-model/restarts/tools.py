@@ -2,6 +2,7 @@
 import contextlib
 import errno
 import fcntl
+import itertools
 import json
 import os
 import signal
@@ -21,10 +22,11 @@ def check(function):
 
 
 class SupervisedMount:
-    """`here` is the mount point, and `there` is the mounted directory on another host."""
+    """`here` is the mount point, and `there` is the mounted directory on another host. The programs in `daemons` serve it in turn."""
 
-    def __init__(self, here, there, cluster):
+    def __init__(self, here, there, cluster, daemons):
         self.here, self.there, self.cluster = here, there, cluster
+        self.daemons = itertools.cycle(daemons)
         self.options = ['--subdirectory', there.name]
         self.pid = None
         command = [sys.executable, '-B', Path(__file__).with_name('supervisor.py'), here]
@@ -34,8 +36,12 @@ class SupervisedMount:
         print(json.dumps(command), file=self.supervisor.stdin, flush=True)
         return json.loads(self.supervisor.stdout.readline())
 
+    def try_start(self, *options):
+        """Returns the number of the daemon, or minus one minus its exit code."""
+        return self.ask('start', next(self.daemons), *self.options, *options)
+
     def start(self):
-        self.pid = self.ask('start', *self.options)
+        self.pid = self.try_start()
         assert self.pid > 0, f'eggsfuse has ended with {-1 - self.pid}'
 
     def stop(self, number):

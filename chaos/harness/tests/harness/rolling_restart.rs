@@ -42,7 +42,7 @@ struct RollingCluster {
     programs: ProgramFolder,
 }
 
-fn folder_in(variable: &str) -> Result<PathBuf> {
+pub fn folder_in(variable: &str) -> Result<PathBuf> {
     let folder = std::env::var_os(variable).map(PathBuf::from);
     folder.with_context(|| format!("{variable} is not set: run `make upgrade-test`"))
 }
