@@ -27,8 +27,8 @@ clean: ## removes everything that was compiled
 
 # scripts/stages.sh runs targets one after the other, and those with a + beside them, with the processor time that is left.
 TEST_STAGES := deps-test test-programs unit readme-test
-# What CI adds: the stages that find most for their time, and that need no further build of our crates.
-CI_STAGES := test-programs +check +doc-test +book +kmod-codec promise-test fault-test compatibility-test
+# What CI adds. These stages need no further build of our crates.
+CI_STAGES := test-programs +check +doc-test +book +kmod-codec promise-test compatibility-test
 # The cheaper ones come first. None runs in the background, so each has the machine to itself.
 ALL_STAGES := check doc-test book unit readme-test search-test raft-crash sim-test sim-bugs mount-bugs promise-test fault-test cluster-test \
 	compatibility-test chaos-test upgrade-test alerts-test databases-test nfs-test s3-test python-test interfaces-test applications-test \
@@ -40,7 +40,7 @@ RELEASE_STAGES := $(ALL_STAGES) dist-long-test release-test rocksdb-test python-
 test: ## runs the unit tests, and tries the promises of the README on real processes; STAGES=... runs just those
 	@$(if $(STAGES),$(STAGE) $(STAGES),scripts/stages.sh 'make test' $(TEST_STAGES))
 
-test-ci: ## runs what CI adds to `make test`: the lints, all other promises, and faults
+test-ci: ## runs what CI adds to `make test`: the lints and all other promises
 	@scripts/stages.sh 'make test-ci' $(CI_STAGES)
 
 # Each of these makes a stage test less, or other programs.

@@ -28,7 +28,8 @@ def run(name, options, top):
     (options.mount / inside).mkdir()
     begin = time.monotonic()
     with tempfile.TemporaryDirectory(prefix='eggs-check-') as local, tempfile.TemporaryFile() as log:
-        places = {'INSIDE': f'/{inside}', 'THERE': str(options.second / inside), 'LOCAL': local, 'EDIT': edit}
+        places = {'INSIDE': f'/{inside}', 'THERE': str(options.second / inside), 'LOCAL': local, 'EDIT': edit,
+                  'RANDOM_CALLS': str(options.random_calls)}
         child = subprocess.Popen(
             [sys.executable, '-B', Path(__file__).resolve(), '--only', name],
             cwd=options.mount / inside, env=os.environ | places, start_new_session=True,
@@ -57,6 +58,7 @@ def main():
     parser.add_argument('--second', type=Path, required=True, help='stands for another host')
     parser.add_argument('--programs', type=Path, help='folder with eggscli and eggsfuse')
     parser.add_argument('--jobs', type=int, default=4, help='checks that run at the same time')
+    parser.add_argument('--random-calls', type=int, default=1000, help='calls that each search for wrong ACLs draws')
     parser.add_argument('words', nargs='*', help='run only the checks with one of them in its name')
     options = parser.parse_args()
     options.mount, options.second = options.mount.resolve(), options.second.resolve()

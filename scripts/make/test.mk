@@ -48,12 +48,12 @@ doc-test: deps-test ## runs the examples in the documentation of the code
 promise-test: test-programs ## runs the other cluster tests that docs/use/semantics.md names
 	$(call nextest,promises) -E '$(PROMISE_TESTS) - $(README_TESTS)' $(ARGS)
 
+## Further parts of `make test-all` and `make test-release`
+
 FAULT_TESTS := binary(harness) & test(/^(mount_model|posix_suite|identities)::|^chaos::(runs_that_have_failed|.*_under_all_faults|.*_power_cuts)/)
 fault-test: test-programs ## runs the other cluster tests that find most: mixed faults, POSIX suites, models of the mount, identities
 	@scripts/deps.sh fault-test
 	$(call nextest,faults) -E '$(FAULT_TESTS)' $(ARGS)
-
-## Further parts of `make test-all` and `make test-release`
 
 search-test: test-programs ## runs the simulations and power cuts that are too long for `unit`
 	$(call nextest,search) $(ARGS)

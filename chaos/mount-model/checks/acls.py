@@ -7,7 +7,7 @@ from .tools import check, check_in_both_modes, cli, inside, local, need_root, pu
 
 def compare_with_local_disk(seed):
     need_root()
-    acl_model.compare(os.path.abspath('drawn'), local('drawn'), seed, 4000)
+    acl_model.compare(os.path.abspath('drawn'), local('drawn'), seed, int(os.environ['RANDOM_CALLS']))
     expected = acl_model.describe_tree(local('drawn'))
     until(lambda: acl_model.describe_tree(there('drawn')) == expected)
     cli('snapshot', 'create', inside('drawn'), 'kept')

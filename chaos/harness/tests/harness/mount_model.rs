@@ -6,6 +6,8 @@ use anyhow::Result;
 use eggs_harness::{ClusterOptions, ExtraMount, TestCluster};
 use eggs_seeds::{SeededTest, shift_seed};
 
+use crate::mount_checks::{run_on_two_mounts, small_cluster};
+
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../mount-model/run.py");
 /// Sequences of calls for each kind of mount.
 const SEEDS: u64 = 20;
@@ -35,4 +37,12 @@ fn mounts_behave_like_their_models() -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// `mount_checks` draws only the first quarter of these calls.
+#[test]
+fn acls_behave_as_on_a_local_disk() -> Result<()> {
+    let cluster = small_cluster(ClusterOptions::small())?;
+    let args = ["--random-calls=4000", "acls.random_calls"].map(String::from);
+    run_on_two_mounts(&cluster, "check.py", &args)
 }
