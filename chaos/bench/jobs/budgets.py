@@ -52,7 +52,7 @@ class Meter:
             self.misses.append(f"{name}: {value} {what} exceed {limit:.0f}: {dict(sorted(counts.items()))}")
 
     def job(self, name, budget, work, timers=TIMERS, changes=0):
-        """`changes` says how often the job changes a directory."""
+        """`changes` counts the changes of a directory that cost an older kernel one more request."""
         counts, seconds = self.count(work)
         for what, limit, each_second in zip(COLUMNS, budget, timers):
             if what == "FUSE requests" and KERNEL_FORGETS_MODE:
@@ -96,9 +96,9 @@ def single_calls(meter, top):
     meter.calls("rename between directories", (1, 0, 0, 3), lambda it: os.rename(f"0/new{it}", f"1/new{it}"), changes=2)
     meter.calls("unlink", (1, 0, 0, 2), lambda it: os.unlink(f"2/{it}"))
     meter.calls("mkdir", (1, 0, 0, 2), lambda it: os.mkdir(f"{it // 20}/below{it}"))
-    meter.calls("rmdir", (1, 1, 0, 3), lambda it: os.rmdir(f"{it // 20}/below{it}"))
+    meter.calls("rmdir", (1, 1, 0, 3), lambda it: os.rmdir(f"{it // 20}/below{it}"), changes=0)
     meter.calls("temporary name, attributes, rename", (4.05, 0, 0, 10), write_and_rename, changes=2)
-    meter.calls("temporary name, attributes, link", (5.05, 3, 0, 13), write_and_link, changes=3)
+    meter.calls("temporary name, attributes, link", (5.05, 3, 0, 13), write_and_link)
     os.chdir("/")
 
 
