@@ -172,7 +172,10 @@ def metadata_disk_full(cluster):
 @fires('MetadataSlow')
 def metadata_disks_slow(cluster):
     cluster.set_faults(*SHARDS, delay_us=1_000_000)
-    with repeated(cluster.eggscli, '--timeout', '1s', 'write', '/late{}', 'text'):
+    with contextlib.ExitStack() as writers:
+        # The alert needs 1 % of all requests, and a round of the collector sends 200 quick ones in a second.
+        for number in range(12):
+            writers.enter_context(repeated(cluster.eggscli, '--timeout', '1s', 'write', f'/late{number}-{{}}', 'text'))
         yield
     cluster.set_faults(*SHARDS)
 
