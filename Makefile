@@ -41,6 +41,7 @@ test: ## runs the unit tests, and tries the promises of the README on real proce
 	@$(if $(STAGES),$(STAGE) $(STAGES),scripts/stages.sh 'make test' $(TEST_STAGES))
 
 test-ci: ## runs what CI adds to `make test`: the lints and all other promises
+	$(if $(STAGES),$(error `make test-ci` runs all of its stages. To run some, use `make test STAGES='$(STAGES)'`))
 	@scripts/stages.sh 'make test-ci' $(CI_STAGES)
 
 # Each of these makes a stage test less, or other programs.

@@ -44,7 +44,7 @@ tables-test: deps-test build ## runs DataFusion, Delta Lake and Lance on the obj
 applications: build
 	python3 chaos/applications/run.py --programs $(BIN) $(ARGS)
 
-applications-test: build ## the same, and leaves the page as it is
+applications-test: build ## runs the tools of the field on the mount; unlike `make applications`, it writes no page
 	python3 chaos/applications/run.py --programs $(BIN) --check $(ARGS)
 
 databases-test: build ## takes each of SQLite, RocksDB, LMDB, DuckDB and PostgreSQL through a fault that SEED chooses; needs root

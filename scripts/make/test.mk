@@ -32,9 +32,9 @@ PROMISE_TESTS = $(call named_tests,docs/use/semantics.md,[A-Z][0-9]+ \|,4)
 readme-test: test-programs ## tries the promises of the README on real clusters
 	$(call nextest,readme) -E '$(README_TESTS)' $(ARGS)
 
-## Parts of `make test-ci`
+## Parts of `make test-ci`, which also runs book, kmod-codec and compatibility-test
 
-check: deps-test
+check: deps-test ## checks format, lints, layout, pages and licences
 	cargo fmt --all --check
 	cargo clippy $(QUICK) --all-targets -- -D warnings
 	cargo test --quiet $(QUICK) --test lint
