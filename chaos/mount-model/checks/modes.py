@@ -8,15 +8,11 @@ import sqlite3
 import zipfile
 
 from calls import outcome, unique_bytes
-from .tools import (OwnMount, append, both, check, check_in_both_modes, check_with_edit, cli, crash,
-                    create, fails, finish, get, inside, local, need_cluster_secret, need_root,
-                    old_sizes, paused, put, same, save, start, there, until)
+from .tools import (OwnMount, append, become_user, both, check, check_in_both_modes, check_with_edit,
+                    cli, crash, create, fails, finish, get, inside, local, need_cluster_secret,
+                    need_root, old_sizes, paused, put, same, save, start, there, until)
 
-USER, TEAM = 1234, 2000
-
-
-def become_user(groups=()):
-    os.setgroups(groups), os.setgid(USER), os.setuid(USER)
+TEAM = 2000
 
 
 @check

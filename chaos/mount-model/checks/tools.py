@@ -21,6 +21,8 @@ from calls import outcome
 # Far above what a loaded machine needs.
 TIMEOUT_SECONDS = 90
 POLICIES = 'off', 'default', 'on'
+# An ordinary user, and its group.
+USER = 1234
 # `set -e` ignores a command that begins with `!`.
 SHELL_PRELUDE = '''set -eux
 refused() { if "$@"; then return 1; fi; }
@@ -60,6 +62,10 @@ def skip(reason):
 def need_root():
     if os.geteuid():
         skip('this check needs root')
+
+
+def become_user(groups=()):
+    os.setgroups(groups), os.setgid(USER), os.setuid(USER)
 
 
 def need_cluster_secret():

@@ -178,6 +178,11 @@ impl OpenFile {
         self.unsaved.is_some() || self.draft.is_some() || is_hidden
     }
 
+    /// Returns true if other hosts can reach the file, though maybe with other content.
+    pub fn is_shown(&self) -> bool {
+        self.naming == FileNaming::Shown
+    }
+
     /// Returns true if the file has a name that only this mount knows.
     pub fn is_new(&self) -> bool {
         self.naming == FileNaming::New

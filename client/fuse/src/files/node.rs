@@ -64,6 +64,8 @@ pub(crate) struct NodeView {
     pub(crate) dir: Option<InodeId>,
     /// See [`FileState::opened`].
     pub(crate) opened: Duration,
+    /// See [`OpenFile::is_shown`].
+    pub(crate) is_shown: bool,
     /// See [`OpenFile::following_base`].
     pub(crate) following: Option<ContentStamp>,
     /// The stored content, while appended bytes wait behind it.
@@ -245,6 +247,7 @@ impl FileNode {
             .as_ref()
             .map(|delegated| delegated.delegation.clone());
         (view.dir, view.opened) = (Some(state.place.dir), state.opened);
+        view.is_shown = state.core.is_shown();
         view.following = state.core.following_base();
         let base = state.content.base.as_ref();
         let appended_to = base.filter(|_| state.core.has_unsaved_appends());

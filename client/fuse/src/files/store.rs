@@ -100,7 +100,12 @@ impl FileSystem {
                 node.view.lock().delegation = None;
                 self.delegations.drain_directory(file.place.dir).await;
             }
+            let (known, has_content) = (file.attributes, file.core.differs_from_cluster());
             let executed = self.execute_step(node, &mut file, &step, &mut turn).await;
+            let current = &mut file.attributes;
+            if has_content && let Err(error) = self.clear_unseen_set_ids(&known, current).await {
+                tracing::warn!(file = %current.inode, %error, "cannot clear the set-id bits of a changed file");
+            }
             let (outcome, errno) = classify_result(executed, &step, file.draft.is_some());
             tracing::trace!(file = %file.attributes.inode, ?step, ?outcome, "step");
             if !file.core.finish_step(&step, outcome) {

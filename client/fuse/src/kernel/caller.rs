@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::kernel::process;
 
 const READ_WRITE: u32 = 0o6;
-const SET_IDS: u32 = 0o6000;
+/// The set-user-id and set-group-id bits of a mode.
+pub(crate) const SET_IDS: u32 = 0o6000;
 /// The kernel's number for users and groups that have none.
 pub(crate) const OVERFLOW_ID: u32 = 65534;
 /// Stands for an id that the kernel has left out.

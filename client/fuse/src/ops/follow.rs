@@ -14,6 +14,7 @@ use eggs_client::{FileReader, boot_time};
 use eggs_proto::shard::{LockRange, SetLocks};
 use eggs_proto::{Attributes, InodeId, LOCK_LEASE_MS, OPEN_NOTICE_MS};
 
+use super::ownership::with_ownership;
 use crate::bugs::{MountBug, planted};
 use crate::file_system::FileSystem;
 use crate::files::node::{FileNode, FileState, NodeView};
@@ -49,6 +50,7 @@ impl FileSystem {
         node: &Arc<FileNode>,
         current: Attributes,
     ) -> FsResult<SeenAttributes> {
+        self.follow_ownership(node, &current).await?;
         let view = node.view.lock().clone();
         let is_current = view.following == Some(current.content());
         let attributes = match (view.stored, view.attributes) {
@@ -124,7 +126,8 @@ impl FileSystem {
             return false;
         }
         let earlier = file.content.base.replace(reader);
-        let own = std::mem::replace(&mut file.attributes, current);
+        let own = file.attributes;
+        file.attributes = with_ownership(current, &own); // `follow_ownership` changes those
         file.attributes.version = content.version;
         if file.core.unsaved().is_some() {
             (file.attributes.mtime, file.attributes.ctime) =
@@ -173,14 +176,16 @@ impl FileSystem {
         let fs = self.clone();
         tokio::spawn(async move {
             // After a failure, the next look follows.
-            if node.view.lock().following.is_some()
+            if node.view.lock().is_shown
                 && let Ok(current) = fs.client.stat(inode).await
             {
                 let _ = fs.open_attributes(&node, current).await;
                 // The lock has to name the version that a reader keeps.
                 let kept = node.view.lock().following.map(|base| base.version);
-                let is_unguarded = watch.guarded.is_some_and(|(_, it)| Some(it) != kept);
-                if is_unguarded && kept != Some(current.version) {
+                if let (Some(kept), Some((_, guarded))) = (kept, watch.guarded)
+                    && kept != guarded
+                    && kept != current.version
+                {
                     watch.next_guard = boot_time();
                 }
             }

@@ -11,6 +11,7 @@ mod locks;
 mod lookup;
 mod names;
 mod open;
+mod ownership;
 mod read;
 mod release;
 mod write;

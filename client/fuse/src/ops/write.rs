@@ -186,8 +186,9 @@ impl FileSystem {
         if mode & bits == 0 || who.uid == 0 {
             return Ok(());
         }
+        self.reload_ownership(node, file).await?; // or the change could undo a recent `chmod`
         let change = AttributeChange {
-            mode: Some(mode & !bits),
+            mode: Some(file.attributes.mode & !bits),
             ..AttributeChange::default()
         };
         self.change_open_file(file, change).await?;
