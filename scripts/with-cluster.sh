@@ -11,7 +11,7 @@ fi
 
 unset "${!AWS_@}"
 export XDG_CONFIG_HOME=$WORK/config EGGS_REGISTRY=127.0.0.1:10001 EGGS_MOUNT=$WORK/cluster/mnt
-export EGGS_SECRET_FILE=$WORK/cluster/secret/client
+export EGGS_SECRET_FILE=$WORK/cluster/secret/client EGGS_SPOOL_DIR=$WORK
 AWS_SECRET_ACCESS_KEY=$(openssl rand -hex 16)
 export AWS_ENDPOINT_URL=http://127.0.0.1:9000 AWS_REGION=us-east-1 AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY
 

@@ -41,7 +41,7 @@ def install_from_conda_forge():
     create = 'micromamba', 'create', '-q', '-y', '-c', 'conda-forge', '-p'
     if not CONDA_PYTHON.exists():
         subprocess.run([*create, CACHE / 'conda', *CONDA_LIBRARIES], check=True)
-    subprocess.run([CONDA_PYTHON, '-m', 'pip', '-q', 'install', 'tensorboard==2.22.0'], check=True)
+    subprocess.run([CONDA_PYTHON, '-m', 'pip', '-q', 'install', 'tensorboard==2.22.0', 'safetensors==0.8.0'], check=True)
     if not (CACHE / 'conda-downloads').exists():
         environment = os.environ | {'CONDA_PKGS_DIRS': str(DOWNLOADS / 'conda')}
         subprocess.run([*create, CACHE / 'conda-downloads', *CONDA_PACKAGES], env=environment, check=True)

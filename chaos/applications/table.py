@@ -11,6 +11,29 @@ Each tool creates files, updates them, and reads the values back. A cell says `y
 After a refused update, the tool reads the values from before.
 
 """
+TAIL = """
+## What to look out for
+
+| tool | what happens | what to do |
+|---|---|---|
+| `torch.distributed.checkpoint` 2.14.1 | A killed writer leaves the old content of its file. So a checkpoint that was saved over the last one can load as a mixture of both, without an error. | [Save into a new directory, and rename it](#save-a-checkpoint-of-several-files). |
+| torch 2.14.1, `HuggingFaceStorageWriter` | It takes `eggsfs://…` for the name of a local folder. | Give it the path of a mount. |
+| nautilus_trader 1.231 | It queries the local disk, also if its catalog is `eggsfs://…`. | Give it the path of a mount. |
+| blosc2 4.18 | It keeps a finished array open, so the file stays [hidden](mount.md#write-once). After `SIGTERM`, the array is only an old version. | Delete the array object when it is complete, or set `edit on`. |
+| litdata 0.2.78 | It deletes compressed chunks as it reads them, so it cannot read them from a snapshot. | Store the chunks without compression, or read a copy: `eggscli cp -r` shares the blocks. |
+
+## Save a checkpoint of several files
+
+Each file is replaced as a whole, but a set of files is not. A directory is renamed in one step. So save each checkpoint under a name that no reader looks for, and rename it when all ranks have finished:
+
+```python
+torch.distributed.checkpoint.save(state, checkpoint_id=f"{run}/unfinished")  # returns when all ranks are done
+if rank == 0:
+    os.rename(f"{run}/unfinished", f"{run}/step-{step}")
+```
+
+Load the newest `step-*`, and remove older ones afterwards.
+"""
 
 
 def line(cells):
@@ -29,7 +52,7 @@ def failed_steps(text):
 
 def read(path):
     """Rows by tool."""
-    text = path.read_text() if path.exists() else ''
+    text = path.read_text().partition('\n## ')[0] if path.exists() else ''
     rows = [[cell.strip() for cell in line.strip('|\n').split('|')] for line in text.splitlines() if line.startswith('| ')]
     return {name: cells for name, *cells in rows[1:]}
 
@@ -37,7 +60,7 @@ def read(path):
 def write(path, rows):
     """In the order of the alphabet."""
     body = ''.join(line([name, *rows[name]]) for name in sorted(rows, key=str.lower))
-    path.write_text(HEAD + line(COLUMNS) + '|---' * len(COLUMNS) + '|\n' + body)
+    path.write_text(HEAD + line(COLUMNS) + '|---' * len(COLUMNS) + '|\n' + body + TAIL)
 
 
 def worse(before, now):

@@ -265,6 +265,29 @@ def locks_exclude_hosts():
     fcntl.flock(there, fcntl.LOCK_EX)
 
 
+def a_lock_on_a_directory_excludes_hosts():
+    here, there = (os.open(folder, os.O_RDONLY) for folder in (HERE, THERE))
+    fcntl.flock(here, fcntl.LOCK_EX)
+    fails(errno.EAGAIN, fcntl.flock, there, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    os.close(here)
+    fcntl.flock(there, fcntl.LOCK_EX)
+
+
+def only_the_writer_keeps_a_set_id_bit():
+    for number, flags in enumerate((REPLACE, APPEND)):
+        for is_by_writer in (False, True):
+            write(HERE + (name := f"program{number}{is_by_writer}"), b"old")
+            file = os.open(HERE + name, flags)
+            if not is_by_writer:
+                os.chmod(THERE + name, 0o4755)
+            os.write(file, b"new")
+            if is_by_writer:
+                os.fchmod(file, 0o4755)
+            os.close(file)
+            until(lambda: read(THERE + name).endswith(b"new"))
+            until(lambda: os.stat(THERE + name).st_mode & 0o7777 == (0o4755 if is_by_writer else 0o755))
+
+
 def hosts_count_under_a_lock():
     def count(folder, _):
         for _ in range(5):

@@ -18,7 +18,8 @@ check "the identity uses files whose shard knows no directory" guest 'set -e; cd
 
 for case in readers_keep_their_version a_moved_file_is_replaced readers_follow_appends \
 	appends_arrive_in_one_piece appends_follow_a_replacement a_synced_file_is_visible_and_goes_on \
-	the_last_close_wins writers_are_killed locks_exclude_hosts hosts_count_under_a_lock; do
+	the_last_close_wins writers_are_killed locks_exclude_hosts hosts_count_under_a_lock \
+	a_lock_on_a_directory_excludes_hosts only_the_writer_keeps_a_set_id_bit; do
 	check "${case//_/ }" guest "python3 $here/tests/hosts.py /mnt/eggs/hosts /mnt/second/hosts $case"
 done
 

@@ -207,4 +207,5 @@ const struct file_operations eggsfs_dir_operations = {
 	.llseek = eggsfs_seek_dir,
 	.read = generic_read_dir,
 	.iterate_shared = eggsfs_iterate,
+	.flock = eggsfs_flock,
 };

@@ -297,7 +297,7 @@ static int try_lock(struct eggsfs_locks *locks, struct file *file, struct file_l
 	if (!err)
 		err = tell_shard(locks, lock);
 	if (!err) {
-		err = eggsfs_move_to_current(file);
+		err = S_ISDIR(locks->inode->i_mode) ? 0 : eggsfs_move_to_current(file);
 		if (!err)
 			err = lock_locally(file, lock, 0);
 		tell_shard(locks, NULL); /* the new lock may have replaced others */

@@ -29,12 +29,26 @@ static struct eggs_attribute_change change_of(const struct inode *inode, const s
 	};
 }
 
+/* The shard clears these bits with each commit, so earlier writes must arrive before them. */
+static bool sets_privileges(const struct iattr *attr)
+{
+	const umode_t as_group = S_ISGID | S_IXGRP;
+
+	return (attr->ia_valid & ATTR_MODE) &&
+	       ((attr->ia_mode & S_ISUID) || (attr->ia_mode & as_group) == as_group);
+}
+
 static int change_attributes(eggs_idmap *idmap, struct inode *inode, struct iattr *attr)
 {
 	struct eggs_attribute_change change = change_of(inode, attr);
-	int err = eggsfs_draft_setattr(idmap, inode, attr, &change);
 	struct wire_attributes attributes;
+	int err = 0;
 
+	if (sets_privileges(attr) && !eggsfs_draft_is_unknown(inode))
+		err = eggsfs_draft_show_written(inode);
+	if (err)
+		return err;
+	err = eggsfs_draft_setattr(idmap, inode, attr, &change);
 	forget_cached_acl(inode, ACL_TYPE_ACCESS);
 	if (err)
 		return min(err, 0);

@@ -1,5 +1,5 @@
 """All tools by name, in the order of the table."""
-from . import arrays, commands, tables, training
+from . import arrays, checkpoints, commands, tables, training
 from .tool import Tool
 
 

@@ -220,6 +220,7 @@ impl TestCluster {
         command
             .env("EGGS_REGISTRY", self.registry().to_string())
             .env("XDG_CONFIG_HOME", self.home.path().join("config"))
+            .env("EGGS_SPOOL_DIR", self.home.path())
             .current_dir(self.home.path());
         command
     }

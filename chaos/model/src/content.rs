@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use eggs_proto::{Checksum, InodeId, InvalidArgument, PAGE_BYTES, Refusal, TAIL_BYTES_MAX};
 
-use crate::{Entry, File, Model, ModelVersion, Piece};
+use crate::{Entry, File, Mode, Model, ModelVersion, Piece};
 
 impl Model {
     pub fn content(&self, file: InodeId) -> Result<Vec<Piece>, Refusal> {
@@ -35,7 +35,7 @@ impl Model {
         if inline.map(Piece::size).sum::<u64>() > TAIL_BYTES_MAX as u64 {
             return Err(Refusal::Unsupported);
         }
-        self.files.insert(file, File::Published(content));
+        self.commit(file, content);
         Ok(())
     }
 
@@ -48,7 +48,7 @@ impl Model {
         }
         self.abort(new)?;
         content.extend(tail);
-        self.files.insert(file, File::Published(content));
+        self.commit(file, content);
         Ok(())
     }
 
@@ -57,7 +57,7 @@ impl Model {
         let old = self.content(file)?;
         let content = self.transient(new)?.0.clone();
         self.abort(new)?;
-        self.files.insert(file, File::Published(content));
+        self.commit(file, content);
         Ok(old)
     }
 
@@ -79,8 +79,16 @@ impl Model {
             let (front, back) = split(content, range.end);
             content = [split(front, range.start).0, written, back].concat();
         }
-        self.files.insert(file, File::Published(content));
+        self.commit(file, content);
         Ok(old)
+    }
+
+    /// New content clears the set-user-id bit, and the set-group-id bit if the group may execute.
+    fn commit(&mut self, file: InodeId, content: Vec<Piece>) {
+        self.files.insert(file, File::Published(content));
+        if let Some(Mode { mode, .. }) = self.modes.get_mut(&file) {
+            *mode &= if *mode & 0o010 == 0 { !0o4000 } else { !0o6000 };
+        }
     }
 
     /// The directories with a name of a file, or with an old version that owns it.

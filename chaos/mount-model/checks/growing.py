@@ -3,7 +3,7 @@ import os
 import sqlite3
 import subprocess
 
-from calls import unique_bytes
+from calls import outcome, unique_bytes
 from .tools import (append, both, check, check_with_edit, cli, create, fails, get, inside, kill,
                     old_sizes, put, same, sh, there, totals, until)
 
@@ -18,7 +18,7 @@ def write_at(path, flags, offset):
 
 def stored_bytes_stay():
     put('f', b'content')
-    fails('EROFS', os.open, 'f', os.O_RDWR)
+    fails('EROFS', write_at, 'f', os.O_RDWR, 6)
     fails('EROFS', write_at, 'f', os.O_WRONLY, 0)
     fails('EROFS', os.truncate, 'f', 3)
     os.truncate('f', 7)
@@ -48,6 +48,20 @@ def the_default_allows_appends_and_no_overwriting():
     files_are_replaced_and_filled()
 
 
+@check
+def a_write_at_the_end_needs_no_o_append():
+    """It lands at its offset, or fails."""
+    for flags in os.O_RDWR, os.O_WRONLY:
+        put('f', b'header')
+        descriptor = os.open('f', flags)
+        os.pwrite(descriptor, b' one', 6), os.fsync(descriptor)
+        both('f', b'header one')
+        append(there('f'), b' theirs')
+        errors = [outcome(*call)[0] for call in [(os.pwrite, descriptor, b' two', 10), (os.close, descriptor)]]
+        both('f', b'header one theirs' if any(errors) else b'header one twoirs')
+        assert any(errors) or len(b'header one theirs') in old_sizes('f')
+
+
 @check_with_edit('off')
 def the_policy_off_allows_no_append():
     stored_bytes_stay()
@@ -58,10 +72,9 @@ def the_policy_off_allows_no_append():
 @check
 def a_new_policy_reaches_existing_files():
     put('f', b'content')
-    fails('EROFS', os.open, 'f', os.O_RDWR)
+    fails('EROFS', write_at, 'f', os.O_RDWR, 0)
     cli('policy', 'set', inside(), 'edit', 'on')
-    until(lambda: subprocess.run(['sh', '-c', 'true <> f'], stderr=subprocess.DEVNULL).returncode == 0)
-    write_at('f', os.O_RDWR, 0)
+    until(lambda: outcome(write_at, 'f', os.O_RDWR, 0)[0] is None)
     both('f', b'Xontent')
 
 

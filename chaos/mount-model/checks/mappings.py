@@ -1,11 +1,12 @@
 """Programs that read and write through a memory mapping."""
 import ctypes
+import fcntl
 import mmap
 import os
 
 from calls import outcome, unique_bytes
-from .tools import (both, check, check_in_both_modes, check_with_edit, crash, create, get, put,
-                    restorable, same, skip, there)
+from .tools import (both, check, check_in_both_modes, check_with_edit, crash, create, get, local, put,
+                    restorable, same, sh, skip, there)
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 LIBC.mmap.restype = ctypes.c_void_p
@@ -113,3 +114,35 @@ def a_random_read_through_a_mapping_fetches_little():
     same(LIBC.mincore(address, ctypes.c_size_t(size), resident), 0)
     fetched = sum(page & 1 for page in resident.raw) * mmap.PAGESIZE
     assert fetched <= len(offsets) << 20, fetched
+
+
+@check_in_both_modes
+def copies_have_what_a_mapping_has_written_into_a_hole():
+    expected = bytes(5 << 20) + b'result' + bytes((3 << 20) - 6)
+    for number, copy in enumerate(['cp $f $LOCAL/copy', 'tar -cS $f | tar -xO > $LOCAL/copy',
+                                   'eggscli put $f $INSIDE/copy$f; cat copy$f > $LOCAL/copy']):
+        descriptor, pages = map_new(str(number), len(expected))
+        os.fsync(descriptor)
+        pages[5 << 20:(5 << 20) + 6] = b'result'
+        sh(f'f={number}; {copy}')
+        same(get(local('copy')), expected)
+
+
+@check
+def a_mapping_that_overwrites_stored_bytes_replaces_the_file():
+    """No call could report a refusal."""
+    put('f', b'content')
+    with open('f', 'r+b') as file, mmap.mmap(file.fileno(), 0) as pages:
+        pages[:1] = b'C'
+    both('f', b'Content')
+    restorable('f', b'content')
+
+
+@check_with_edit('on')
+def an_unlock_shows_what_a_mapping_has_written():
+    put('f', b'content')
+    with open('f', 'r+b') as file, mmap.mmap(file.fileno(), 0) as pages:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        pages[:1] = b'C'
+        fcntl.flock(file, fcntl.LOCK_UN)
+        same(get(there('f')), b'Content')

@@ -30,7 +30,7 @@ def a_synced_file_is_an_ordinary_one():
             os.pwrite(descriptor, b'O', 0)
         crash(work)
         both(name, b'One two')
-        fails('EROFS', os.open, name, os.O_RDWR)
+        fails('EROFS', os.pwrite, os.open(name, os.O_RDWR), b'x', 0)
 
 
 @check_in_both_modes

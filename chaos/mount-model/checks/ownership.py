@@ -1,10 +1,11 @@
 """Another host changes the owner, mode or ACL of a file that this host is writing."""
 import itertools
+import mmap
 import os
 import subprocess
 
-from .tools import (USER, become_user, both, check_in_both_modes, create, fails, finish, get, has_edit_on, need_root,
-                    put, same, save, start, there, until)
+from .tools import (USER, OwnMount, become_user, both, check, check_in_both_modes, check_with_edit, create, fails, finish,
+                    get, has_edit_on, need_root, old_sizes, put, same, save, start, there, until)
 
 
 def open_in_each_state(mode):
@@ -102,3 +103,27 @@ def a_set_id_bit_from_the_writer_stays():
         same(privileges(name), (USER, '0o4755'))
         os.close(descriptor)
         same([privileges(name), privileges(there(name))], [(USER, '0o4755')] * 2)
+
+
+@check_with_edit('on')
+def a_mapping_cannot_change_a_program_that_root_has_taken_over():
+    need_root()
+    put('f', b'program')
+    with open('f', 'r+b') as file, mmap.mmap(file.fileno(), 0) as pages:
+        os.chmod(there('f'), 0o4755)
+        pages[:1] = b'P'
+    both('f', b'Program')
+    same(privileges(there('f')), (0, '0o755'))
+
+
+@check
+def the_shard_clears_set_id_bits_when_it_publishes_for_a_dead_host():
+    need_root()
+    put('f', b'old')
+    mount = OwnMount()
+    descriptor = create(f'{mount.here}/f', b'new')
+    os.chmod(there('f'), 0o4755)
+    save(descriptor)
+    mount.kill()
+    until(lambda: get(there('f')) == b'new' or 3 in old_sizes('f'))
+    same(privileges(there('f'))[1], '0o755' if get(there('f')) == b'new' else '0o4755')

@@ -27,6 +27,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::dice::{self, dawdle, sleep_ms};
+use crate::refusals::InjectedRefusal;
 use crate::shard::{DIR, NO_FAULT, SHARD, SimShard, place, view_of};
 
 /// The time without a leader. It outlasts the ordinary leases of the last one.
@@ -38,6 +39,8 @@ pub struct SimCluster {
     pub shard: Mutex<SimShard>,
     /// Sees the shard after each change.
     pub observer: OnceLock<ChangeObserver>,
+    /// Refuses changes that the shard would apply.
+    pub fault: Mutex<Option<InjectedRefusal>>,
     /// Wakes the requests that wait at the leader.
     news: Notify,
 }
@@ -47,6 +50,7 @@ impl SimCluster {
         let cluster = Arc::new(Self {
             shard: Mutex::new(SimShard::new()),
             observer: OnceLock::new(),
+            fault: Mutex::default(),
             news: Notify::new(),
         });
         let row = ExtentRow {
@@ -143,6 +147,9 @@ impl SimCluster {
                 }
                 dawdle().await; // other changes may overtake this one on the way to the log
                 self.require_leader(since)?;
+                if let Some(fault) = &mut *self.fault.lock() {
+                    fault.check_change(id, &change)?;
+                }
                 turn.ending = ChangeOutcome::Applied;
                 Ok(self.apply(PeerRole::Client, Some(id), change)?)
             }

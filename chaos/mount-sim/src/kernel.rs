@@ -1,17 +1,20 @@
 //! A model of Linux: it turns system calls into the requests of FUSE, and caches pages.
 //!
 //! Each `close` sends FLUSH and waits. The last one also queues RELEASE, and returns before the
-//! mount has read that. The model caches no names, and maps no files.
+//! mount has read that. A page that a mapping has changed is written back before Linux drops it, and
+//! by each `close`, `fsync` and direct read or write. The model caches no names.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use eggs_client::{Client, ClientConfig, RenameEntry};
+use eggs_client::{Client, ClientConfig, RenameEntry, SeekTarget};
 use eggs_fuse::{
     Caller, Errno, FileSystem, FsResult, HostKernel, Ledger, MountSettings, OpenedFile,
-    ProcessFacts, SeenAttributes, SetattrRequest, WriteRequest, to_inode,
+    ProcessFacts, ReadPath, SeenAttributes, SetattrRequest, WRITE_BYTES_MAX, WriteRequest,
+    file_attr, to_inode,
 };
 use eggs_open_file::{LockRequest, TableOwner};
 use eggs_proto::cdc::EntryName;
@@ -72,10 +75,33 @@ pub struct KernelInode {
 struct PageCache {
     size: u64,
     pages: BTreeMap<u64, Vec<u8>>,
+    /// The pages that a mapping has changed, each with the handle of that mapping.
+    dirty: BTreeMap<u64, u64>,
 }
 
 impl PageCache {
-    fn drop_range(&mut self, range: &Range<u64>) {
+    /// No program waits for this, so the mount must not refuse it.
+    async fn write_back(&mut self, host: &SimHost) {
+        while let Some((page, handle)) = self.dirty.pop_first() {
+            let len = self.size.saturating_sub(page * PAGE).min(PAGE) as usize;
+            let request = WriteRequest {
+                handle,
+                owner: None,
+                offset: page * PAGE,
+                flags: 0,
+                data: self.pages[&page][..len].to_vec().into(),
+            };
+            host.send_request(&[]).await;
+            demand(
+                "writeback",
+                Box::pin(host.fs.write(host.caller(0), request)).await,
+            );
+        }
+    }
+
+    /// An empty range means all pages.
+    async fn drop_range(&mut self, host: &SimHost, range: &Range<u64>) {
+        self.write_back(host).await;
         let is_outside = |page: u64| (page + 1) * PAGE <= range.start || range.end <= page * PAGE;
         self.pages
             .retain(|page, _| !range.is_empty() && is_outside(*page));
@@ -108,7 +134,7 @@ impl SimHost {
             inode32: false,
             read_only: false,
             gateway: kind == HostKind::Gateway,
-            spool_dir: std::env::temp_dir().into(),
+            spool_dir: Path::new(".").into(), // see `scratch.rs`
             subdirectory: String::new(),
         };
         let host = Arc::new(Self {
@@ -173,7 +199,7 @@ impl SimHost {
         let inode = self.inode(seen.node);
         let mut cache = inode.cache.lock().await;
         if std::mem::replace(&mut cache.size, seen.attributes.size) != seen.attributes.size {
-            cache.pages.clear();
+            cache.drop_range(self, &(0..0)).await;
         }
         seen
     }
@@ -188,9 +214,7 @@ impl SimHost {
 
     async fn getattr(&self, node: INodeNo) -> FsResult<SeenAttributes> {
         self.send_request(&[to_inode(node)?]).await;
-        Ok(self
-            .take_attributes(self.fs.getattr_by(self.caller(0), node).await?)
-            .await)
+        Ok(self.take_attributes(self.fs.stat(node).await?).await)
     }
 
     /// A whole `open`. After `ESTALE`, Linux looks the name up once more.
@@ -237,7 +261,7 @@ impl SimHost {
         if flags & O_TRUNC != 0 {
             *inode.cache.lock().await = PageCache::default();
         } else if !opened.flags.contains(FopenFlags::FOPEN_KEEP_CACHE) {
-            inode.cache.lock().await.pages.clear();
+            inode.cache.lock().await.drop_range(self, &(0..0)).await;
         }
         Ok(FileDescription {
             host,
@@ -261,8 +285,15 @@ impl SimHost {
 
     /// Walks to the last name of a path.
     pub async fn resolve(&self, path: &str) -> FsResult<EntryName> {
+        self.resolve_below(DIR, path).await
+    }
+
+    pub async fn resolve_below(&self, dir: InodeId, path: &str) -> FsResult<EntryName> {
         let mut names = path.split('/').map(place);
-        let mut at = names.next().ok_or(Errno::NOENT)?;
+        let mut at = EntryName {
+            dir,
+            ..names.next().ok_or(Errno::NOENT)?
+        };
         for EntryName { name, .. } in names {
             let dir = self.lookup(at).await?.ok_or(Errno::NOENT)?.attributes.inode;
             at = EntryName { dir, name };
@@ -302,6 +333,16 @@ impl SimHost {
         Box::pin(self.fs.rename(RenameEntry { source, target }, replace)).await
     }
 
+    /// Gives the file at the first path the second name, too.
+    pub async fn link(&self, names: [&str; 2]) -> FsResult<()> {
+        let (source, target) = (self.resolve(names[0]).await?, self.resolve(names[1]).await?);
+        let found = self.lookup(source).await?.ok_or(Errno::NOENT)?;
+        self.send_request(&[to_inode(found.node)?]).await;
+        self.take_attributes(Box::pin(self.fs.link(found.node, target)).await?)
+            .await;
+        Ok(())
+    }
+
     pub async fn sync_directory(&self, dir: InodeId) -> FsResult<()> {
         self.send_request(&[dir]).await;
         self.fs.sync_directory(dir).await
@@ -318,14 +359,27 @@ impl FileDescription {
         &self.host.fs
     }
 
-    /// With `O_APPEND`, the offset does not count.
+    /// With `O_APPEND`, the offset does not count. Linux splits a large write into requests.
     pub async fn write(&self, process: u64, offset: u64, data: Vec<u8>) -> FsResult<()> {
+        let offsets = (offset..).step_by(WRITE_BYTES_MAX as usize);
+        for (offset, part) in offsets.zip(data.chunks(WRITE_BYTES_MAX as usize)) {
+            self.write_part(process, offset, part.to_vec()).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_part(&self, process: u64, offset: u64, data: Vec<u8>) -> FsResult<()> {
         let start = match self.flags & libc::O_APPEND {
             0 => offset,
             _ => self.inode.cache.lock().await.size,
         };
         let range = start..start + data.len() as u64;
-        self.inode.cache.lock().await.drop_range(&range);
+        self.inode
+            .cache
+            .lock()
+            .await
+            .drop_range(&self.host, &range)
+            .await;
         if self.flags & libc::O_APPEND != 0 && dice::percent(5) {
             let _is_not_judged = Box::pin(self.let_reader_pass()).await;
         }
@@ -382,29 +436,38 @@ impl FileDescription {
     /// Reads just when Linux has taken a new size and not yet dropped its pages.
     pub async fn read_racing(&self) -> FsResult<Vec<u8>> {
         self.host.send_request(&[to_inode(self.node)?]).await;
-        let seen = self
-            .host
-            .fs
-            .getattr_by(self.host.caller(0), self.node)
-            .await?;
+        let seen = self.host.fs.stat(self.node).await?;
         self.inode.cache.lock().await.size = seen.attributes.size;
         self.read_known().await
     }
 
     /// Reads as far as the kernel knows the file. Cached pages cause no request.
     pub async fn read_known(&self) -> FsResult<Vec<u8>> {
-        let fetch = |offset, len| async move {
-            let fs = self.send_request().await;
-            Box::pin(fs.read(self.opened.handle, offset, len)).await
-        };
         if self.is_direct() {
-            return Ok(fetch(0, FILE_BYTES_MAX).await?.to_vec());
+            self.write_back().await;
+            return self.fetch(0, FILE_BYTES_MAX, ReadPath::Direct).await;
         }
         let mut cache = self.inode.cache.lock().await;
+        self.fill_pages(&mut cache).await?;
+        let mut all = Vec::from_iter(cache.pages.values().map(Vec::as_slice)).concat();
+        all.truncate(cache.size as usize);
+        Ok(all)
+    }
+
+    async fn fetch(&self, offset: u64, len: u32, path: ReadPath) -> FsResult<Vec<u8>> {
+        let fs = self.send_request().await;
+        Ok(Box::pin(fs.read(self.opened.handle, offset, len, path))
+            .await?
+            .to_vec())
+    }
+
+    async fn fill_pages(&self, cache: &mut PageCache) -> FsResult<()> {
         let count = cache.size.div_ceil(PAGE);
         if let Some(first) = (0..count).find(|page| !cache.pages.contains_key(page)) {
             let len = (count - first) * PAGE;
-            let mut bytes = fetch(first * PAGE, len as u32).await?.to_vec();
+            let mut bytes = self
+                .fetch(first * PAGE, len as u32, ReadPath::PageCache)
+                .await?;
             // Linux takes a short read for the end of the file.
             cache.size = cache.size.min(first * PAGE + bytes.len() as u64);
             bytes.resize(bytes.len().next_multiple_of(PAGE_BYTES), 0);
@@ -412,12 +475,41 @@ impl FileDescription {
                 cache.pages.entry(page).or_insert_with(|| bytes.to_vec());
             }
         }
-        let mut all = Vec::from_iter(cache.pages.values().map(Vec::as_slice)).concat();
-        all.truncate(cache.size as usize);
-        Ok(all)
+        Ok(())
+    }
+
+    /// Asks for the size, maps the whole file, and changes bytes within it. The mount hears
+    /// nothing of the change.
+    pub async fn store_mapped(&self, range: Range<u64>, value: u8) -> FsResult<()> {
+        self.host.getattr(self.node).await?;
+        let mut cache = self.inode.cache.lock().await;
+        self.fill_pages(&mut cache).await?;
+        for at in range {
+            let page = cache.pages.get_mut(&(at / PAGE)).ok_or(Errno::NXIO)?;
+            page[(at % PAGE) as usize] = value;
+            cache.dirty.insert(at / PAGE, self.opened.handle);
+        }
+        Ok(())
+    }
+
+    /// Sends the pages that mappings have changed, as Linux may at any time.
+    pub async fn write_back(&self) {
+        self.inode.cache.lock().await.write_back(&self.host).await;
+    }
+
+    /// `st_blocks`, in bytes.
+    pub async fn allocated_bytes(&self) -> FsResult<u64> {
+        Ok(file_attr(self.node, &self.host.getattr(self.node).await?.attributes).blocks * 512)
+    }
+
+    /// `SEEK_DATA`.
+    pub async fn find_data(&self, offset: u64) -> FsResult<u64> {
+        let fs = self.send_request().await;
+        fs.seek(self.opened.handle, offset, SeekTarget::Data).await
     }
 
     pub async fn sync(&self) -> FsResult<()> {
+        self.write_back().await;
         self.send_request().await.sync(self.opened.handle).await
     }
 
@@ -431,6 +523,7 @@ impl FileDescription {
         if self.opened.flags.contains(FopenFlags::FOPEN_NOFLUSH) {
             return Ok(());
         }
+        self.write_back().await;
         let who = self.host.caller(process);
         self.host.closers.lock().insert(who.pid, facts);
         let fs = self.send_request().await;
@@ -456,7 +549,12 @@ impl HostKernel for SimHost {
     fn drop_pages(self: Arc<Self>, node: INodeNo, range: Range<u64>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             dawdle().await;
-            self.inode(node).cache.lock().await.drop_range(&range);
+            self.inode(node)
+                .cache
+                .lock()
+                .await
+                .drop_range(&self, &range)
+                .await;
         })
     }
 

@@ -2,8 +2,8 @@
 //!
 //! Each mount is the `FileSystem` of `eggsfuse`, over the client library. The shard is the real
 //! state machine with its leader. The kernel, the programs, the network and the disks are models.
-//! A seed draws one of three kinds of run, each with its own oracle: [`racing`], [`ordered`] and
-//! [`delegations`]. All names are in one directory.
+//! A seed draws one of five kinds of run, each with its own oracle: [`racing`], [`ordered`],
+//! [`delegations`], [`refusals`] and [`neighbours`].
 //!
 //! **Invariant:** the mount is the code that ships, and a seed repeats a whole run.
 //!
@@ -13,10 +13,13 @@ mod cluster;
 mod delegations;
 mod dice;
 mod kernel;
+mod neighbours;
 mod network;
 mod ordered;
 mod outages;
 mod racing;
+mod refusals;
+mod scratch;
 mod search;
 mod shard;
 mod verdict;
@@ -47,11 +50,16 @@ enum SimCommand {
         /// Print only the broken promise, or the number of judged calls
         #[arg(long)]
         quiet: bool,
+        /// Inject a refusal at each step of a program; the number says which ones
+        #[arg(long)]
+        refusal: Option<usize>,
     },
     /// Run COUNT seeds from $EGGS_SEED on, and those that have ever failed
     Search { count: u64 },
     /// Cut a host off for half an hour, while it appends and while it holds a lock
     Outages,
+    /// Let the shard answer with each refusal at each step of storing a file
+    Refusals,
     /// Plant each bug, and demand that a seed finds it. The program needs the feature `bugs`
     Bugs,
 }
@@ -64,25 +72,37 @@ fn main() -> ExitCode {
             );
             false
         }
-        SimCommand::Run { seed, bug, quiet } => {
+        SimCommand::Run {
+            seed,
+            bug,
+            quiet,
+            refusal,
+        } => {
             bug.map(|bug| PLANTED.set(bug));
             if !quiet {
                 print_events();
             }
-            // Tokio would hide the panic of a task.
-            std::panic::set_hook(Box::new(|panic| fail(MountPromise::Sound, panic)));
-            virtual_time::simulate(seed, run_programs());
+            simulate(seed, run_programs(refusal));
             println!("{}", JUDGED.load(Ordering::Relaxed));
             true
         }
         SimCommand::Outages => {
-            virtual_time::simulate(0, outages::run_programs());
+            simulate(0, outages::run_programs());
             true
         }
+        SimCommand::Refusals => search::check_refusals(),
         SimCommand::Search { count } => search::check_seeds(count),
         SimCommand::Bugs => search::find_planted_bugs(),
     };
     ExitCode::from(u8::from(!is_sound))
+}
+
+fn simulate(seed: u64, run: impl Future<Output = ()> + Send + 'static) {
+    // Tokio would hide the panic of a task.
+    std::panic::set_hook(Box::new(|panic| fail(MountPromise::Sound, panic)));
+    scratch::enter_folder();
+    virtual_time::simulate(seed, run);
+    scratch::remove_folder();
 }
 
 fn print_events() {
@@ -95,13 +115,18 @@ fn print_events() {
         .init();
 }
 
-async fn run_programs() {
+async fn run_programs(refusal: Option<usize>) {
     let cluster = cluster::SimCluster::start();
     let run = async {
-        match dice::below(10) {
-            0..5 => Box::pin(racing::run_programs(&cluster)).await,
-            5..9 => Box::pin(ordered::run_programs(&cluster)).await,
-            _ => Box::pin(delegations::run_programs(&cluster)).await,
+        if refusal.is_some() {
+            return Box::pin(refusals::run_programs(&cluster, refusal)).await;
+        }
+        match dice::below(20) {
+            0..9 => Box::pin(racing::run_programs(&cluster)).await,
+            9..16 => Box::pin(ordered::run_programs(&cluster)).await,
+            16..18 => Box::pin(delegations::run_programs(&cluster)).await,
+            18 => Box::pin(refusals::run_programs(&cluster, None)).await,
+            _ => Box::pin(neighbours::run_programs(&cluster)).await,
         }
     };
     if tokio::time::timeout(RUN_MAX, run).await.is_err() {

@@ -9,7 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult, WriteOrder};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
-use eggs_proto::registry::RegistryReply;
+use eggs_proto::damage::{DataEvent, RefusedWrite};
+use eggs_proto::registry::{RegistryCall, RegistryReply};
 use eggs_proto::shard::{MakeSubdirectory, NewDentry, ShardCall, ShardRequest};
 use eggs_proto::{
     CallError, CallResult, Checksum, MessageKind, PAGE_BYTES, Statement, decode, encode,
@@ -30,6 +31,8 @@ pub struct HostLink {
     cut_until: Mutex<Instant>,
     /// Whether some requests fail for good, before or after the shard has applied them.
     pub is_flaky: AtomicBool,
+    /// Whether the host has told the registry of bytes that the cluster has not stored.
+    pub has_reported_loss: AtomicBool,
 }
 
 impl fmt::Debug for HostLink {
@@ -45,6 +48,7 @@ impl HostLink {
             cluster,
             cut_until: Mutex::new(Instant::now()),
             is_flaky: AtomicBool::new(false),
+            has_reported_loss: AtomicBool::new(false),
         }
     }
 
@@ -154,6 +158,11 @@ impl MemoryNetwork for HostLink {
                 MessageKind::Cdc => encode(&self.ask_coordinator(sent).await),
                 MessageKind::Block => encode(&self.ask_disk(sent, &mut payload)),
                 MessageKind::Registry => {
+                    let loss = DataEvent::Refused(RefusedWrite::ChangesLost);
+                    let call: RegistryCall = decode(&sent.body).expect("the client has encoded it");
+                    if call.request == loss.into() {
+                        self.has_reported_loss.store(true, Ordering::Relaxed);
+                    }
                     let map = self.cluster.shard.lock().map.clone();
                     encode(&CallResult::Ok(RegistryReply::Map(map)))
                 }

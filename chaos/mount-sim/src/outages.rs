@@ -16,10 +16,12 @@ const OUTAGE_MS: u64 = 3 * REPLY_MS;
 pub async fn run_programs() {
     let cluster = SimCluster::start();
     let near = SimHost::start(&cluster, HostKind::Ordinary).await;
-    let far = SimHost::start(&cluster, HostKind::Ordinary).await;
+    // After a failure, a mount stores each write at once. So each case needs a new one.
+    let start_far = || SimHost::start(&cluster, HostKind::Ordinary);
     let flags = O_WRONLY | O_CREAT | O_APPEND;
     // The far host appends `x`. It cannot tell that from an `x` of the near one.
     for (other, content, is_acknowledged) in [("y", "yx", true), ("x", "x", false)] {
+        let far = start_far().await;
         let cut = demand("open", far.open(1, place(other), flags).await);
         let connected = demand("open", near.open(2, place(other), flags).await);
         demand("write", cut.write(1, 0, b"x".into()).await);
@@ -33,6 +35,7 @@ pub async fn run_programs() {
     }
 
     // The far host cannot tell whether its `x` was in the content that the near one has replaced.
+    let far = start_far().await;
     let cut = demand("open", far.open(1, place("x"), flags).await);
     demand("write", cut.write(1, 0, b"x".into()).await);
     far.link.cut_off(OUTAGE_MS);
@@ -54,6 +57,7 @@ pub async fn run_programs() {
     ] {
         cluster.set_policy(Policy::Edit(policy));
         sleep_ms(OUTAGE_MS).await;
+        let far = start_far().await;
         let holder = demand("open", far.open(1, place("y"), O_WRONLY | flags).await);
         let (handle, range) = (
             holder.opened.handle,

@@ -164,6 +164,12 @@ impl SimShard {
         }
     }
 
+    pub fn versions_of(&self, name: &str) -> Vec<OldVersion> {
+        let mut all = self.old_versions();
+        all.retain(|old| old.key.name == place(name).name);
+        all
+    }
+
     pub fn old_versions(&self) -> Vec<OldVersion> {
         let (dir, after, limit) = (DIR, None, 1000);
         match self.inspect(&ShardQuery::Versions { dir, after, limit }) {

@@ -26,6 +26,13 @@ pub enum MountPromise {
     /// A read returns what a local file system had at the `open`, or later, and two seconds ago at
     /// most. The reader of a replaced file keeps its version.
     Fresh,
+    /// `SEEK_DATA` and `st_blocks` hide no byte that a read returns.
+    Holes,
+    /// What `write` has accepted is in the file, in an old version, or in a folder on the host, of
+    /// which the registry has been told.
+    Kept,
+    /// After a refusal, `open` or `write` fails if the cluster would not take the bytes.
+    RefusedEarly,
     /// A quota charges growth, once, and refuses in `write`.
     Quota,
     /// A snapshot and a power cut leave all that was synced.
@@ -47,6 +54,7 @@ pub fn count_judged() {
 
 pub fn fail(promise: MountPromise, text: impl Display) -> ! {
     println!("{promise:?}: {text}");
+    crate::scratch::remove_folder();
     std::process::exit(1)
 }
 

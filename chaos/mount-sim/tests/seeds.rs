@@ -41,3 +41,8 @@ fn a_seed_repeats_its_run() {
 fn a_long_outage_loses_no_append_and_no_lock_silently() {
     simulate(&["outages"]);
 }
+
+#[test]
+fn no_refusal_at_any_step_drops_accepted_bytes_in_a_long_search() {
+    simulate(&["refusals"]);
+}

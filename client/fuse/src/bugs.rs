@@ -44,6 +44,16 @@ pub enum MountBug {
     LossUnreported,
     /// A request does not wait for the queued changes of its directory.
     QueueOvertaken,
+    /// `SEEK_DATA` and `st_blocks` ignore the pages that a mapping has changed.
+    MappedBytesHidden,
+    /// The mount drops bytes that the cluster has refused.
+    RefusedBytesDropped,
+    /// The mount goes on accepting writes that the cluster has just refused.
+    RefusalForgotten,
+    /// A hidden file does not keep other hosts from removing its directory at once.
+    EmptyDirectoryUnguarded,
+    /// The mount stores the parts of a large append without the turn.
+    AppendTorn,
 }
 
 pub(crate) fn planted(bug: MountBug) -> bool {

@@ -4,14 +4,20 @@
 //!
 //! | module | task |
 //! |---|---|
-//! | [`mount`], `takeover` | put the file system into the directory tree, or inherit it |
+//! | [`mount`] | puts the file system into the directory tree, or inherits it |
 //! | `adapter` | turns FUSE requests into calls of [`FileSystem`] |
-//! | `ops` | one file for each family of system calls |
-//! | `files`, `delegations` | execute the steps that the crate `eggs-open-file` decides |
-//! | `tables` | names, handles, listings and locks |
+//! | `ops`, `file_system` | one file for each family of system calls; they join the parts below |
+//! | `takeover` | hands open files and locks to the next daemon, and rebuilds them there |
+//! | `locks` | advisory locks between hosts |
+//! | `files` | open files; executes the steps that the crate `eggs-open-file` decides |
+//! | `delegations` | acquired directories with their queued changes, and recalls |
+//! | `context` | what all parts work with |
+//! | `tables`, `ledger` | names, listings and closes; what the next daemon needs after a crash |
 //! | `kernel` | the data types of Linux, and what the mount asks of it |
 //!
 //! `docs/use/mount.md` says what programs see, and `docs/design/life-of-a-file.md` how it works.
+//!
+//! **Invariant:** a module uses only those below it. `layers.rs` tests that.
 //!
 //! **Invariant:** the kernel's pages of a node are of the content that the node has. A reader keeps
 //! its node when another host replaces the file.
@@ -21,22 +27,31 @@
 
 mod adapter;
 pub mod bugs;
+mod context;
 mod delegations;
 mod file_system;
 mod files;
 mod kernel;
+#[cfg(test)]
+mod layers;
+mod ledger;
+mod locks;
+pub mod metrics;
 pub mod mount;
 mod ops;
 #[cfg(test)]
 mod samples;
+mod settings;
 mod tables;
 mod takeover;
 
 pub use eggs_open_file::ProcessFacts;
-pub use file_system::{FileSystem, MountSettings};
-pub use kernel::attr::{SeenAttributes, to_inode};
+pub use file_system::FileSystem;
+pub use kernel::attr::{SeenAttributes, file_attr, to_inode};
 pub use kernel::caller::Caller;
 pub use kernel::errno::{Errno, FsResult};
 pub use kernel::link::HostKernel;
-pub use ops::{OpenedFile, SetattrRequest, WriteRequest};
-pub use takeover::{EarlierMount, Inheritance, Ledger};
+pub use ledger::Ledger;
+pub use mount::earlier_mount::{EarlierMount, Inheritance};
+pub use ops::{OpenedFile, ReadPath, SetattrRequest, WRITE_BYTES_MAX, WriteRequest};
+pub use settings::MountSettings;

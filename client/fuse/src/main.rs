@@ -10,7 +10,7 @@ use anyhow::{Context, bail};
 use clap::{CommandFactory as _, Parser};
 use eggs_client::{Client, ClientConfig, FollowLast, HostAddress, InodeId, ReadCache, ReadFrom};
 use eggs_fuse::mount::cache_metrics::{CacheMetrics, export_cache_metrics};
-use eggs_fuse::mount::{Mount, MountPlan, mount};
+use eggs_fuse::mount::{Mount, MountPlan, has_supervisor, mount};
 use eggs_fuse::{FileSystem, Inheritance, Ledger, MountSettings};
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
@@ -79,8 +79,9 @@ struct Arguments {
     /// Maximum size of the cache, 16M to 16T [default: what DIR had before, or 10G]
     #[arg(long, value_name = "SIZE",  value_parser = parse_size)]
     cache_size: Option<u64>,
-    /// Local directory that buffers random writes to large files until they are uploaded
-    #[arg(long, default_value = "/var/tmp")]
+    /// Local directory that buffers random writes to large files, and keeps bytes that the cluster
+    /// has refused
+    #[arg(long, env = "EGGS_SPOOL_DIR", default_value = "/var/tmp")]
     spool_dir: PathBuf,
     /// Address for /metrics and /health
     #[arg(long, value_parser = HostAddress::parse_own)]
@@ -118,7 +119,7 @@ async fn serve_mount(arguments: Arguments, stop: CancellationToken) -> anyhow::R
     };
     let health = Health::default();
     let metrics = Metrics::new("eggsfuse");
-    eggs_fuse::mount::metrics::register_metrics(&metrics);
+    eggs_fuse::metrics::register_metrics(&metrics);
     if let Some(address) = arguments.http {
         let server = HttpServer::bind(address).await?;
         let routes = routes(metrics.clone(), health.clone());
@@ -153,9 +154,9 @@ async fn serve_mount(arguments: Arguments, stop: CancellationToken) -> anyhow::R
             return Ok(());
         };
         // Under the next daemon, an NFS server would not notice that it has lost writes.
-        let ledger = match arguments.gateway {
-            true => Ledger::default(),
-            false => Ledger::for_new_mount().context("create the ledger for the next daemon")?,
+        let ledger = match has_supervisor() && !arguments.gateway {
+            true => Ledger::create().context("create the ledger for the next daemon")?,
+            false => Ledger::default(),
         };
         let (client, root) = connected?;
         mount(FileSystem::new(client, root, settings, ledger), &plan).await?

@@ -149,7 +149,7 @@ impl ObjectTree {
     }
 
     /// The shard of a directory cannot see the content of a file that came from another shard. This
-    /// compares it instead. Appends and edits wait until the caller drops the result.
+    /// compares it instead. All changes of the content wait until the caller drops the result.
     pub(crate) async fn guard_content(
         &self,
         dir: InodeId,
@@ -160,7 +160,7 @@ impl ObjectTree {
         else {
             return Ok(None);
         };
-        let turn = self.client.take_turn(file.inode).await?;
+        let turn = self.client.hold_content(file.inode).await?;
         if Some(self.client.stat(file.inode).await?.content()) != file.content {
             return Err(Refusal::Changed.into());
         }

@@ -39,16 +39,22 @@ impl WriteAccess {
     pub const fn by_policy(policy: EditPolicy, mode: WriteMode, size: u64) -> Option<Self> {
         let fixed_bytes = match (policy, mode) {
             (EditPolicy::On, _) => 0,
-            (EditPolicy::Append, WriteMode::Append | WriteMode::WriteOnly) => size,
+            (EditPolicy::Append, _) => size,
             (EditPolicy::Off, WriteMode::WriteOnly) => u64::MAX,
-            (EditPolicy::Off, WriteMode::Append)
-            | (EditPolicy::Off | EditPolicy::Append, WriteMode::ReadWrite) => return None,
+            (EditPolicy::Off, WriteMode::Append | WriteMode::ReadWrite) => return None,
         };
         Some(Self {
             mode,
             policy,
             fixed_bytes,
         })
+    }
+
+    /// Returns true if emptying the file through this handle begins a replacement. That is the only
+    /// way in which it can change stored bytes.
+    pub(crate) fn replaces_by_truncation(self) -> bool {
+        self.mode == WriteMode::WriteOnly
+            || (self.mode == WriteMode::ReadWrite && self.fixed_bytes > 0)
     }
 
     /// Returns true if no replacement may be hidden while this handle is open.

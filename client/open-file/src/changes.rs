@@ -64,6 +64,11 @@ impl ChangedBytes {
         self.written.iter().cloned()
     }
 
+    /// The sum of their lengths, in bytes.
+    pub fn written_bytes(&self) -> u64 {
+        self.written().map(|range| range.end - range.start).sum()
+    }
+
     /// The longest start of a range that has one source. The range is not empty.
     pub fn first_piece(&self, range: &Range<u64>, base_size: u64) -> (Range<u64>, ByteSource) {
         let (from, first) = (range.start, self.written.overlapping(range).next());

@@ -89,12 +89,27 @@ impl OpenFile {
         }
     }
 
-    /// A process has written `len` bytes, at least one.
+    /// Comes before [`OpenFile::on_write`] for the pages of a mapping. The mount learns of them too
+    /// late to refuse them. So if the policy protects these bytes, the program replaces the file.
+    pub fn prepare_writeback(&mut self, offset: u64) {
+        if offset < self.fixed_bytes(None) && self.is_shown() && !self.shows_each_store() {
+            self.replacement.get_or_insert_default().overwrites = true;
+        }
+    }
+
+    /// A process writes `len` bytes, at least one. [`OpenFile::accept_write`] follows the steps,
+    /// unless they fail.
     pub fn on_write(&mut self, owner: TableOwner, position: WritePosition, len: u64) {
         let offset = self.offset_of(position);
         let range: Range<u64> = offset..offset.saturating_add(len);
-        self.appended = self.is_append(position);
+        (self.appended, self.is_unaccepted) =
+            (self.is_append(position), !self.has_accepted_bytes());
         self.record_change(owner, |changes| changes.record_write(range.clone()));
+    }
+
+    /// The process is told that its write has succeeded.
+    pub const fn accept_write(&mut self) {
+        self.is_unaccepted = false;
     }
 
     /// Comes before [`OpenFile::on_replace`] and [`OpenFile::on_resize`], with the steps in
@@ -145,8 +160,8 @@ impl OpenFile {
     /// A process has given the file a size through a handle. Other hosts see that when the call
     /// returns, unless the file is a replacement.
     pub fn on_resize(&mut self, handle: u64, size: u64) {
-        let mode = self.handles.get(&handle).map(|access| access.mode);
-        if size == 0 && mode == Some(WriteMode::WriteOnly) && self.size() > 0 {
+        let replaces = (self.handles.get(&handle)).is_some_and(|it| it.replaces_by_truncation());
+        if size == 0 && replaces && self.size() > 0 {
             self.on_replace();
         } else if size < self.size() {
             self.truncate(size);
@@ -219,7 +234,7 @@ impl OpenFile {
     /// A file that was created with `O_EXCL` has lost its delegation before it could reserve its
     /// name. It must not replace a file that another host has created meanwhile.
     pub fn on_missed_reservation(&mut self) {
-        self.needs_free_name = true;
+        (self.needs_free_name, self.deferral) = (true, StoreDeferral::Ended);
     }
 
     /// Another host has taken the name of a new file since its draft was saved. Joining that file
@@ -243,6 +258,7 @@ impl OpenFile {
         if self.handles.remove(&handle).is_none() || !self.handles.is_empty() {
             return;
         }
+        self.note_split(None);
         let replacement = self.replacement.as_ref();
         self.raise_goal(match replacement.map(Replacement::at_release) {
             Some(DraftEnding::SetAside) => StoreGoal::SetAside,
@@ -290,6 +306,7 @@ impl OpenFile {
         match &mut self.replacement {
             Some(new) => (new.closed, new.redirected) = (Some(CloseKind::Killed), false),
             None if self.appended => {}
+            None if self.unsaved.is_some() => self.conflict = Some(WriteConflict::GivenUp),
             None => self.drop_changes(),
         }
     }
@@ -308,9 +325,17 @@ impl OpenFile {
     pub fn follow_content(&mut self, content: ContentStamp) -> bool {
         let follows = self.following_base().is_some_and(|base| base != content);
         if follows {
-            (self.base, self.has_foreign_base) = (Some(content), true);
+            self.take_foreign_base(content);
         }
         follows
+    }
+
+    /// A handle that may not overwrite stored bytes may not overwrite these either.
+    pub(crate) fn take_foreign_base(&mut self, content: ContentStamp) {
+        (self.base, self.has_foreign_base) = (Some(content), true);
+        for access in self.handles.values_mut().filter(|it| it.fixed_bytes > 0) {
+            access.fixed_bytes = access.fixed_bytes.max(content.size);
+        }
     }
 
     /// A program has removed the name of a new file, or has renamed another file over it.

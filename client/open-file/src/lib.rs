@@ -21,25 +21,35 @@
 //! **Invariant:** a change is committed only on top of the current content. So it never undoes what
 //! another host has written elsewhere in the file.
 //!
-//! Read `open_file.rs` first.
+//! **Invariant:** bytes that a `write` has accepted leave the mount only by a step: into the
+//! cluster, or with [`FileStep::KeepOnHost`]. The exception is a file that a program has removed.
+//!
+//! Each fact of an open file has one owner: [`OpenFile`] for its content, [`OpenAttributes`] for its
+//! attributes, and [`KernelPages`] for the kernel's cache. Read `open_file.rs` first.
 
 mod access;
 mod appends;
+mod attributes;
 mod changes;
 mod delegation;
 mod events;
 mod export;
 mod locks;
 mod open_file;
+mod pages;
+mod refusals;
 mod replacement;
 mod steps;
 #[cfg(test)]
 mod tests;
 
 pub use access::{WriteAccess, WriteMode};
+pub use attributes::{AttributesRevision, OpenAttributes, SetIdRule};
 pub use changes::{ByteSource, ChangedBytes};
 pub use delegation::{ChangeNumber, DELEGATION_RENEWAL, ShardDelegation};
 pub use events::{ProcessFacts, TableOwner, WritePosition};
 pub use locks::{FileLocks, HeldLock, LockRequest};
 pub use open_file::{NewFile, OpenFile};
+pub use pages::{KernelPages, PageOrigin, PageWrite};
+pub use refusals::RecentRefusals;
 pub use steps::{FileStep, StepOutcome};

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use eggs_proto::shard::DraftEnding;
 use eggs_proto::{ContentStamp, EditPolicy};
+use rangemap::RangeSet;
 use serde::{Deserialize, Serialize};
 
-use crate::access::WriteAccess;
+use crate::access::{WriteAccess, WriteMode};
 use crate::appends::AppendTimer;
 use crate::changes::ChangedBytes;
 use crate::events::TableOwner;
@@ -38,6 +39,12 @@ pub struct OpenFile {
     pub(crate) timer: AppendTimer,
     /// When the last write came, if it had the largest size. The kernel splits larger ones.
     pub(crate) split_write: Option<Duration>,
+    /// The size of the file when the mount took the turn that it keeps for a split append.
+    #[serde(skip)] // the turn ends with its process
+    pub(crate) turn_since: Option<u64>,
+    /// Whether all unsaved bytes come from writes that have not succeeded, or not yet.
+    #[serde(skip)]
+    pub(crate) is_unaccepted: bool,
     /// The changes that other hosts do not see yet, saved or not.
     pub(crate) unshown: ChangedBytes,
     /// Set if the changes are hidden until the last close. Otherwise each store shows them.
@@ -114,6 +121,8 @@ pub(crate) enum WriteConflict {
     /// The file no longer has the content of the base.
     Outdated,
     MergesWith(ContentStamp),
+    /// The unsaved changes get no further attempt.
+    GivenUp,
 }
 
 impl OpenFile {
@@ -158,12 +167,25 @@ impl OpenFile {
 
     /// The unsaved ranges in order, cut into pieces of at most `bytes_max`.
     pub fn unsaved_pieces(&self, bytes_max: u64) -> Vec<Range<u64>> {
-        let ranges = self.unsaved.iter().flat_map(ChangedBytes::written);
-        let pieces = ranges.flat_map(|range| {
-            let starts = range.clone().step_by(bytes_max as usize);
-            starts.map(move |start| start..range.end.min(start + bytes_max))
-        });
-        pieces.collect()
+        cut_ranges(
+            self.unsaved.iter().flat_map(ChangedBytes::written),
+            bytes_max,
+        )
+    }
+
+    /// The same for the written ranges that only a draft has.
+    pub fn saved_pieces(&self, bytes_max: u64) -> Vec<Range<u64>> {
+        let mut saved = RangeSet::from_iter(self.unshown.written());
+        for unsaved in self.unsaved.iter().flat_map(ChangedBytes::written) {
+            saved.remove(unsaved);
+        }
+        cut_ranges(saved.into_iter(), bytes_max)
+    }
+
+    /// Returns true if the content has no byte that other hosts see.
+    pub fn is_written_from_scratch(&self) -> bool {
+        let is_cut = self.unshown.kept_bytes(self.base_size()) == 0;
+        !self.appended && (is_cut || !self.is_shown())
     }
 
     /// The changes that [`FileStep::Merge`](crate::FileStep::Merge) lays over the current content.
@@ -256,6 +278,17 @@ impl OpenFile {
         self.unsaved.is_some() && self.appended
     }
 
+    /// Returns true if a program relies on unsaved bytes, because its `write` has succeeded.
+    pub fn has_accepted_bytes(&self) -> bool {
+        let has_bytes = (self.unsaved.as_ref()).is_some_and(|new| new.written().next().is_some());
+        has_bytes && !self.is_unaccepted
+    }
+
+    /// Returns true if a handle is open through which a program can map the file for writing.
+    pub(crate) fn may_be_mapped(&self) -> bool {
+        (self.handles.values()).any(|access| access.mode != WriteMode::WriteOnly)
+    }
+
     /// The offset before which a handle may not change stored bytes. The kernel writes mapped pages
     /// back through any handle, so `None` asks for the most generous one.
     pub fn fixed_bytes(&self, handle: Option<u64>) -> u64 {
@@ -278,4 +311,12 @@ impl OpenFile {
     pub(crate) fn raise_goal(&mut self, goal: StoreGoal) {
         self.goal = self.goal.max(goal);
     }
+}
+
+fn cut_ranges(ranges: impl Iterator<Item = Range<u64>>, bytes_max: u64) -> Vec<Range<u64>> {
+    let pieces = ranges.flat_map(|range| {
+        let starts = range.clone().step_by(bytes_max as usize);
+        starts.map(move |start| start..range.end.min(start + bytes_max))
+    });
+    pieces.collect()
 }

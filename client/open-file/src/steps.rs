@@ -51,6 +51,11 @@ pub enum FileStep {
     Touch,
     /// Make the file's current content the base.
     Reload,
+    /// Take the turn, and keep it while [`OpenFile::keeps_turn`] says so.
+    TakeTurn,
+    /// Move the written bytes to a place on this host, and report that the cluster lacks them. The
+    /// shell always answers `Done`.
+    KeepOnHost,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,6 +81,7 @@ impl OpenFile {
         };
         if step.is_none() {
             (self.goal, self.conflicts, self.reloads) = (StoreGoal::None, 0, false);
+            self.turn_since = self.turn_since.filter(|_| self.split_write.is_some());
         }
         step
     }
@@ -117,6 +123,18 @@ impl OpenFile {
         true
     }
 
+    /// Returns true if the result of a step has bytes that the programs of this host have not seen.
+    /// The shell asks before [`OpenFile::finish_step`].
+    pub fn brings_foreign_bytes(&self, step: &FileStep, result: ContentStamp) -> bool {
+        let is_known = self.base.is_some_and(|base| base.version == result.version)
+            && result.size == self.size();
+        let may_bring = matches!(
+            step,
+            FileStep::Append(_, None) | FileStep::Extend(_) | FileStep::Merge(_) | FileStep::Reload
+        );
+        may_bring && !is_known
+    }
+
     fn resolving_step(&self) -> Option<FileStep> {
         Some(match self.conflict? {
             // The last `close` has returned, and only the draft makes other hosts wait.
@@ -129,11 +147,16 @@ impl OpenFile {
             WriteConflict::DraftLost => FileStep::FindDraft,
             WriteConflict::Outdated => FileStep::FetchCurrent,
             WriteConflict::MergesWith(current) => FileStep::Merge(current),
+            WriteConflict::GivenUp => FileStep::KeepOnHost,
         })
     }
 
     fn advancing_step(&mut self) -> Option<FileStep> {
         if self.is_nameless() {
+            // It has lost its name to another host, and no program has removed it.
+            if self.has_left_delegation() && self.handles.is_empty() && self.unsaved.is_some() {
+                return Some(FileStep::KeepOnHost);
+            }
             return self
                 .draft
                 .map(|_| FileStep::EndDraft(DraftEnding::SetAside));
@@ -178,12 +201,16 @@ impl OpenFile {
         let is_unchanged = self.base.is_some() && base == 0 && self.size() == 0;
         let ending = self.ending_at_deadline();
         let is_released = self.handles.is_empty() && self.goal == StoreGoal::Shown;
+        let is_split = self.split_write.is_some();
         match (self.draft, growth) {
             (None, _) if self.is_deferred() && is_released => FileStep::Publish,
             (Some(_), Some(range)) => FileStep::Append(range, Some(ending)),
             (Some(_), None) => FileStep::ReplaceDraft(ending),
             (None, _) if is_unchanged && !self.is_new() => FileStep::Touch,
             (None, _) if self.replacement.is_some() => FileStep::SaveDraft(ending),
+            (None, Some(_)) if self.appended && is_split && !self.keeps_turn() => {
+                FileStep::TakeTurn
+            }
             (None, Some(range)) if self.appended => FileStep::Append(range, None),
             // The base is not the file if this mount has joined another host's.
             (None, _) if self.base.is_none() || self.unshown != *unsaved => FileStep::FetchCurrent,
@@ -241,17 +268,22 @@ impl OpenFile {
             FileStep::FetchCurrent => self.conflict = Some(WriteConflict::MergesWith(content)),
             FileStep::Join => self.join_existing(content),
             FileStep::Reload => {
-                self.has_foreign_base |= self.base != Some(content);
-                (self.base, self.reloads) = (Some(content), false);
+                if self.base != Some(content) {
+                    self.take_foreign_base(content);
+                }
+                self.reloads = false;
                 // Another host has filled the empty file that this mount has created or truncated.
                 self.replacement = self.replacement.take().filter(|_| content.size == 0);
             }
+            FileStep::TakeTurn => self.turn_since = Some(self.size()),
+            FileStep::KeepOnHost => self.on_kept(),
         }
     }
 
     fn on_commit(&mut self, content: ContentStamp) {
         self.timer = self.timer.min(AppendTimer::Running);
         (self.base, self.unsaved, self.conflict) = (Some(content), None, None);
+        self.is_unaccepted = false;
         self.unshown = ChangedBytes::default();
         if self.replacement.is_none() {
             self.writers.clear();
@@ -277,38 +309,43 @@ impl OpenFile {
         }
     }
 
-    /// The changes stay for the next attempt. Without a writer there is none, and what was saved of
-    /// an incomplete replacement must not be shown.
+    /// The changes stay for the next attempt. Without a writer there is none.
     fn give_up(&mut self, step: &FileStep) {
         (self.goal, self.conflict, self.reloads) = (StoreGoal::None, None, false);
-        // The program learns that its new size was refused, so no later store may depend on it.
-        if self.replacement.is_none() && self.unshown.is_mere_resize() {
+        // The program learns that its call was refused, so no later store may depend on it.
+        let is_refused_write = self.is_unaccepted && self.unsaved.as_ref() == Some(&self.unshown);
+        if self.replacement.is_none() && (is_refused_write || self.unshown.is_mere_resize()) {
             (self.unsaved, self.unshown) = (None, ChangedBytes::default());
+            self.is_unaccepted = false;
         }
         // The step may have changed the draft all the same, so the next one replaces all of it.
         let size = self.size();
         if let (Some(unsaved), Some(_)) = (&mut self.unsaved, self.draft) {
             unsaved.truncate(size);
         }
-        let is_storing = self.unsaved.is_some() && !matches!(step, FileStep::EndDraft(_));
-        match (self.handles.is_empty(), self.draft) {
-            (true, Some(_)) if is_storing => {
-                (self.unsaved, self.goal) = (None, StoreGoal::SetAside)
-            }
-            (true, None) if self.is_exported && self.naming == FileNaming::Shown => {
-                self.waits = true;
-            }
-            (true, _) if *step != FileStep::Reload => {
-                self.draft = None; // its deadline ends it
-                self.drop_changes();
-            }
-            (true | false, _) => self.waits = true,
+        let is_stranded = self.is_exported && self.draft.is_none() && self.is_shown();
+        if self.has_writers() || is_stranded || *step == FileStep::Reload {
+            self.waits = true;
+        } else if self.unsaved.is_some() {
+            self.conflict = Some(WriteConflict::GivenUp);
+        } else {
+            self.draft = None; // its deadline ends it
+            self.drop_changes();
+        }
+    }
+
+    /// What was saved of an incomplete replacement must not be shown.
+    fn on_kept(&mut self) {
+        self.conflict = None;
+        match self.draft {
+            Some(_) => (self.unsaved, self.goal) = (None, StoreGoal::SetAside),
+            None => self.drop_changes(),
         }
     }
 
     pub(crate) fn drop_changes(&mut self) {
         (self.unsaved, self.replacement) = (None, None);
-        self.unshown = ChangedBytes::default();
+        (self.unshown, self.is_unaccepted) = (ChangedBytes::default(), false);
         self.lose_name();
         self.reloads = !self.is_nameless();
     }

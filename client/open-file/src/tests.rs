@@ -1,5 +1,7 @@
 //! Single rules. `chaos/mount-sim` tests how they work together.
 
+use std::time::Duration;
+
 use eggs_proto::shard::{DraftEnding, KeepOld, LockKind, LockRange, LockSpace};
 use eggs_proto::{ContentStamp, EditPolicy, InodeId};
 
@@ -136,7 +138,7 @@ fn policy_fixes_stored_bytes() {
         modes.map(|mode| Some(WriteAccess::by_policy(policy, mode, 7)?.fixed_bytes))
     };
     assert_eq!(fixed(EditPolicy::Off), [None, Some(u64::MAX), None]);
-    assert_eq!(fixed(EditPolicy::Append), [Some(7), Some(7), None]);
+    assert_eq!(fixed(EditPolicy::Append), [Some(7); 3]);
     assert_eq!(fixed(EditPolicy::On), [Some(0); 3]);
 }
 
@@ -272,6 +274,7 @@ fn exported_file_keeps_changes_that_its_last_close_could_not_store() {
     let (mut file, extend) = (edited(50), FileStep::Extend(50..55));
     file.export();
     file.on_write(TableOwner(1), WritePosition::At(50), 5);
+    file.accept_write();
     file.on_release(1);
     assert_eq!(file.next_step().as_ref(), Some(&extend));
     assert!(!file.finish_step(&extend, StepOutcome::Failed));
@@ -280,4 +283,53 @@ fn exported_file_keeps_changes_that_its_last_close_could_not_store() {
     file.on_open(2, IN_PLACE);
     file.make_visible();
     run_steps(&mut file, &[(extend, done(55))]);
+}
+
+#[test]
+fn accepted_bytes_stay_on_the_host_and_refused_ones_do_not() {
+    for is_accepted in [true, false] {
+        let (mut file, extend) = (edited(50), FileStep::Extend(50..55));
+        file.on_write(TableOwner(1), WritePosition::At(50), 5);
+        if is_accepted {
+            file.accept_write();
+        }
+        file.on_release(1);
+        assert_eq!(file.next_step().as_ref(), Some(&extend));
+        assert!(!file.finish_step(&extend, StepOutcome::Failed));
+        let steps = [FileStep::KeepOnHost, FileStep::Reload].map(|step| (step, done(50)));
+        run_steps(&mut file, &steps[usize::from(!is_accepted)..]);
+    }
+}
+
+#[test]
+fn split_append_keeps_the_turn_from_its_first_store_to_its_last() {
+    let (mut file, now) = (edited(0), Duration::from_secs(1));
+    file.on_write(TableOwner(1), WritePosition::End, 10);
+    file.note_split(Some(now));
+    file.make_durable();
+    let first = [
+        (FileStep::TakeTurn, done(0)),
+        (FileStep::Append(0..10, None), done(10)),
+    ];
+    run_steps(&mut file, &first);
+    assert!(file.keeps_turn() && file.start_timer());
+    let mut paused = file.clone();
+    file.on_write(TableOwner(1), WritePosition::End, 3);
+    file.note_split(None);
+    run_steps(&mut file, &[(FileStep::Append(10..13, None), done(13))]);
+    paused.on_timer(3 * now);
+    run_steps(&mut paused, &[]);
+    assert!(!file.keeps_turn() && !paused.keeps_turn());
+}
+
+#[test]
+fn mapping_replaces_a_file_whose_bytes_the_policy_protects() {
+    let mut file = OpenFile::existing(sized(50));
+    let access = WriteAccess::by_policy(EditPolicy::Append, WriteMode::ReadWrite, 50);
+    file.on_open(1, access.unwrap());
+    assert!(file.follow_content(sized(60)));
+    file.prepare_writeback(60);
+    assert!(!file.is_replacement());
+    file.prepare_writeback(55);
+    assert!(file.is_replacement());
 }

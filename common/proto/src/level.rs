@@ -52,10 +52,34 @@ pub struct LevelChange {
 
 /// All levels, from [`FeatureLevel::FIRST`] on. A release that changes a format adds one at the
 /// end.
-pub const LEVELS: &[LevelChange] = &[LevelChange {
-    version: "0.3.0",
-    adds: "all formats of the first release",
-}];
+pub const LEVELS: &[LevelChange] = &[
+    LevelChange {
+        version: "0.3.0",
+        adds: "all formats of the first release",
+    },
+    LevelChange {
+        version: "0.4.0",
+        adds: "shards that clear set-id bits, and hold replacements back for conditional requests",
+    },
+];
+
+/// A command of a shard names the level by which all replicas apply it.
+pub const LEVELED_COMMANDS: Feature = Feature {
+    name: "commands with their level",
+    since: FeatureLevel(2),
+};
+
+/// New content takes the set-id bits and the capabilities from its file (ADR 121).
+pub const CLEARED_PRIVILEGES: Feature = Feature {
+    name: "cleared privileges",
+    since: FeatureLevel(2),
+};
+
+/// A shared turn keeps drafts from replacing its file.
+pub const SHARED_TURNS: Feature = Feature {
+    name: "shared turns",
+    since: FeatureLevel(2),
+};
 
 /// The levels that a program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

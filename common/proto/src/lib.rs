@@ -83,7 +83,10 @@ pub use identity::{
 };
 pub use ids::*;
 pub use inode::{InodeId, InodeKind, NotAnInodeId};
-pub use level::{Feature, FeatureLevel, LEVELS, LevelChange, LevelRange};
+pub use level::{
+    CLEARED_PRIVILEGES, Feature, FeatureLevel, LEVELED_COMMANDS, LEVELS, LevelChange, LevelRange,
+    SHARED_TURNS,
+};
 pub use limits::*;
 pub use map::{ClusterMap, DiskInfo, DiskState, GroupInfo, NodeInfo};
 pub use map_changes::MapChanges;

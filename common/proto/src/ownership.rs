@@ -61,6 +61,15 @@ impl Ownership {
         mode & SET_GID != 0
     }
 
+    /// The bits of a mode with which a program runs as its owner or its group. Without the right
+    /// of the group to execute, the setgid bit grants nothing.
+    pub const fn privileged_bits(mode: u32) -> u32 {
+        match mode & EXECUTE << 3 {
+            0 => mode & SET_UID,
+            _ => mode & (SET_UID | SET_GID),
+        }
+    }
+
     /// Returns true if the identity may give this file new content with the ownership `new`.
     /// Another user's file keeps its ownership, and loses its set-id bits.
     pub fn is_rewritable_by(&self, identity: &ClientIdentity, new: &Self) -> bool {

@@ -3,7 +3,8 @@
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{AdvanceTime, ShardChange};
 use eggs_proto::{
-    BlockFacts, BlockId, Cookie, DiskId, InvalidArgument, Refusal, StorageClass, variants,
+    BlockFacts, BlockId, Cookie, DiskId, FeatureLevel, InvalidArgument, Refusal, StorageClass,
+    variants,
 };
 use serde::{Deserialize, Serialize};
 
@@ -73,6 +74,9 @@ pub enum LeaderDecision {
     ForHolder(u64, Box<LeaderDecision>),
     /// Decisions for a change of content.
     Commit(CommitDecision),
+    /// Another decision, and the feature level by which the replicas apply the change. Without
+    /// this, they apply it as 0.3.0 does.
+    AtLevel(FeatureLevel, Box<LeaderDecision>),
     /// Another decision, and a row in a table that older programs do not know.
     #[cfg(feature = "next-level")]
     Marked(Box<LeaderDecision>),

@@ -91,6 +91,13 @@ pub(crate) fn apply_command(state: &mut ShardState<'_>, command: ShardCommand) -
     };
     #[cfg(feature = "next-level")]
     let decision = crate::state::next_level::unmark_decision(state, decision);
+    let decision = match decision {
+        LeaderDecision::AtLevel(level, decision) => {
+            state.level = level;
+            *decision
+        }
+        decision => decision,
+    };
     state.check_delegation(&command.change, holder)?;
     if let LeaderDecision::Refused(refusal) = decision {
         return Err(refusal.into());

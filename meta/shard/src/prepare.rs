@@ -14,7 +14,7 @@ use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{NewExtent, ShardChange};
 use eggs_proto::{
     ClusterMap, Cookie, DiskId, DiskKey, EXCLUDE_MAX, ExtentProblem, InodeId, InvalidArgument,
-    MostFree, Refusal, ShardId, StorageClass, Time,
+    LEVELED_COMMANDS, MostFree, Refusal, ShardId, StorageClass, Time,
 };
 
 use crate::operation::{check_origin, decide};
@@ -60,13 +60,16 @@ pub fn prepare_command(
     if let Err(refusal) = check_origin(&change, context.origin) {
         return Ok(Err(refusal));
     }
-    let read = StateReader::new(shard, store);
+    let (read, level) = (StateReader::new(shard, store), context.map.level);
     let decision = match split_refusal(decide(&change, read, context))? {
+        Ok(decision) if level.permits(&LEVELED_COMMANDS) => {
+            LeaderDecision::AtLevel(level, Box::new(decision))
+        }
         Ok(decision) => decision,
         Err(refusal) => LeaderDecision::Refused(refusal),
     };
     #[cfg(feature = "next-level")]
-    let decision = crate::state::next_level::mark_decision(context.map.level, decision);
+    let decision = crate::state::next_level::mark_decision(level, decision);
     Ok(Ok(ShardCommand {
         change,
         origin: context.origin,

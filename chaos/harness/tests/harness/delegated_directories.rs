@@ -105,7 +105,7 @@ fn silent_holder_loses_only_a_suffix_and_fsync_reports_the_loss() -> Result<()> 
         hosts
             .cluster
             .cli(&["status"])
-            .is_ok_and(|it| it.stdout.contains("lost unsynced changes"))
+            .is_ok_and(|it| it.stdout.contains("could not store changes"))
     };
     until("health shows the loss", Duration::from_secs(60), is_shown).map(drop)
 }

@@ -1,5 +1,6 @@
 //! Draws a system call, makes it, and does the same in the model. Each host runs one process.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use eggs_fuse::{Errno, FsResult, ProcessFacts};
@@ -15,7 +16,6 @@ use super::model::{
 use super::{NAMES, OrderedRun};
 use crate::dice;
 use crate::kernel::FileDescription;
-use crate::shard::place;
 use crate::verdict::{MountPromise, count_judged, demand, fail};
 
 const DESCRIPTORS_MAX: usize = 7;
@@ -27,6 +27,8 @@ pub struct OpenDescriptor {
     file: usize,
     /// What it may read since the other host has replaced the file.
     kept: Option<Vec<Vec<u8>>>,
+    /// Whether the policy lets it write only at the end, though it has no `O_APPEND`.
+    is_restricted: bool,
 }
 
 impl OpenDescriptor {
@@ -37,7 +39,7 @@ impl OpenDescriptor {
 
 impl OrderedRun {
     pub async fn make_call(&mut self) {
-        let (host, name) = (dice::below(2) as usize, dice::pick(&NAMES));
+        let (host, name) = (dice::below(2) as usize, self.draw_name());
         let count = self.descriptors.len();
         if count == 0 || (count < DESCRIPTORS_MAX && dice::percent(22)) {
             return self.open_file(host, name).await;
@@ -49,7 +51,8 @@ impl OrderedRun {
             && self.descriptors[at].kept.is_none();
         let may_change = may_lock && self.descriptors[at].writes();
         match dice::below(100) {
-            0..40 if may_change => self.change_file(at).await,
+            0..32 if may_change => self.change_file(at).await,
+            32..40 if may_change => self.change_mapped(at).await,
             40..50 if may_change => {
                 info!("{} syncs", self.describe(at));
                 demand("fsync", self.descriptors[at].open.sync().await);
@@ -59,8 +62,18 @@ impl OrderedRun {
             55..67 => self.close_file(at, ProcessFacts::default()).await,
             67..69 => self.kill_process(host).await,
             69..74 => self.move_name(host, name).await,
+            74..77 => self.link_name(host, name).await,
+            77..83 if may_lock => self.check_holes(at).await,
             _ => self.read_file(at).await,
         }
+    }
+
+    fn draw_name(&self) -> &'static str {
+        dice::pick(&NAMES[..NAMES.len() - usize::from(self.quota_bytes.is_some())])
+    }
+
+    fn name_count(&self, file: usize) -> usize {
+        self.names.values().filter(|named| **named == file).count()
     }
 
     fn describe(&self, at: usize) -> String {
@@ -74,7 +87,7 @@ impl OrderedRun {
     }
 
     fn is_named(&self, file: usize) -> bool {
-        self.names.values().any(|named| *named == file)
+        self.name_count(file) > 0
     }
 
     async fn open_file(&mut self, host: usize, name: &'static str) {
@@ -95,24 +108,21 @@ impl OrderedRun {
             flags = O_RDONLY;
         }
         let is_plain = is_write_once && flags == O_CREAT | O_RDWR;
+        let is_restricted =
+            is_plain && known.is_some_and(|file| !self.files[file].bytes.is_empty());
         let expected = match known.map(|file| &self.files[file]) {
             None if flags == O_RDONLY => Err(Errno::NOENT),
             Some(file) if file.is_unknown_to(host) => Err(Errno::NOENT),
-            Some(file) if is_plain && file.bytes.iter().any(|byte| *byte != 0) => Err(Errno::ROFS),
-            Some(file) if is_plain && !file.bytes.is_empty() => return, // it may be a hole or not
             Some(_) | None => Ok(()),
         };
         info!("host {} opens {name} with {flags:#o}", self.hosts[host].id);
         let began = Instant::now();
-        let open = match (
-            self.hosts[host].open(PROCESS, place(name), flags).await,
-            expected,
-        ) {
+        let entry = demand("lookup", self.hosts[host].resolve(name).await);
+        let open = match (self.hosts[host].open(PROCESS, entry, flags).await, expected) {
             (Err(Errno::DQUOT), _) if known.is_none() => {
                 return self.judge_growth(host, began, 1, Err(Errno::DQUOT));
             }
             (Err(errno), Err(expected)) if errno == expected => return,
-            (Ok(_), Err(Errno::ROFS)) => fail(MountPromise::Policy, "open succeeds"),
             (Ok(_), Err(_)) => fail(MountPromise::Whole, "open finds a file"),
             (Err(Errno::NOENT), _) => fail(MountPromise::Whole, "open misses a file"),
             (opened, _) => demand("open", opened),
@@ -126,6 +136,7 @@ impl OrderedRun {
             host,
             file,
             kept: None,
+            is_restricted,
         });
         info!("{} is open", self.describe(self.descriptors.len() - 1));
         let model = &mut self.files[file];
@@ -142,6 +153,7 @@ impl OrderedRun {
     fn draw_change(&mut self, at: usize) -> FileChange {
         let OpenDescriptor { open, file, .. } = &self.descriptors[at];
         let (size, appends) = (self.files[*file].bytes.len(), open.flags & O_APPEND != 0);
+        let is_restricted = self.descriptors[at].is_restricted;
         let anywhere = dice::below(self.scale) as usize;
         let offset = dice::pick(&[
             size,
@@ -151,15 +163,92 @@ impl OrderedRun {
             anywhere % (size + 1),
             anywhere / 4096 * 4096,
         ]);
-        if dice::percent(18) && (self.policy == EditPolicy::On || !appends) {
+        if dice::percent(18) && (self.policy == EditPolicy::On || !(appends || is_restricted)) {
             return FileChange::Truncate(offset);
         }
         self.writes += 1;
         let len = 1 + dice::below(dice::pick(&[20, self.scale / 10, self.scale / 2])) as usize;
         FileChange::Write {
-            offset: (!appends).then_some(offset),
+            offset: (!appends).then_some(if is_restricted { size } else { offset }),
             len,
             value: self.writes,
+        }
+    }
+
+    /// Changes a file through a mapping, if its host is certain to know its content.
+    async fn change_mapped(&mut self, at: usize) {
+        let OpenDescriptor {
+            host,
+            file,
+            is_restricted,
+            ..
+        } = self.descriptors[at];
+        let (model, size) = (&self.files[file], self.files[file].bytes.len() as u64);
+        let may_edit = self.policy == EditPolicy::On || model.hidden.is_some();
+        if !may_edit || size == 0 || self.files[file].contents_for(host).len() > 1 {
+            return self.try_overwrite(at, is_restricted).await;
+        }
+        self.writes += 1;
+        let (start, value) = (dice::below(size), self.writes);
+        let len = 1 + dice::below(size - start);
+        let change = FileChange::Write {
+            offset: Some(start as usize),
+            len: len as usize,
+            value,
+        };
+        info!("{}, through a mapping: {change:?}", self.describe(at));
+        let stored = self.descriptors[at]
+            .open
+            .store_mapped(start..start + len, value);
+        demand("a page fault", stored.await);
+        self.files[file].apply_change(host, change);
+        self.last_change[host] = Instant::now();
+        self.check_holes(at).await;
+    }
+
+    /// The policy refuses to overwrite the first byte that the file had when it was opened.
+    async fn try_overwrite(&self, at: usize, is_restricted: bool) {
+        let OpenDescriptor { open, file, .. } = &self.descriptors[at];
+        let has_stored_byte = self.files[*file]
+            .bytes
+            .first()
+            .is_some_and(|byte| *byte != 0);
+        if is_restricted
+            && has_stored_byte
+            && open.write(PROCESS, 0, vec![1]).await != Err(Errno::ROFS)
+        {
+            fail(MountPromise::Policy, "a stored byte is overwritten");
+        }
+    }
+
+    /// Does what `cp` and `tar` do before they skip holes. For `tar`, a file without blocks is one.
+    async fn check_holes(&mut self, at: usize) {
+        let OpenDescriptor {
+            ref open,
+            host,
+            file,
+            ..
+        } = self.descriptors[at];
+        let [bytes] = &self.files[file].contents_for(host)[..] else {
+            return;
+        };
+        info!("{} looks for holes", self.describe(at));
+        let (allocated, mut offset) = (demand("fstat", open.allocated_bytes().await), 0);
+        count_judged();
+        if allocated == 0 && bytes.iter().any(|byte| *byte != 0) {
+            fail(
+                MountPromise::Holes,
+                format!("no block holds {}", describe_bytes(bytes)),
+            );
+        }
+        for run in bytes.chunk_by(u8::eq) {
+            if run[0] != 0 && open.find_data(offset).await != Ok(offset) {
+                fail(
+                    MountPromise::Holes,
+                    format!("a hole at {offset} of {}", describe_bytes(bytes)),
+                );
+            }
+            offset += run.len() as u64;
         }
     }
 
@@ -177,7 +266,10 @@ impl OrderedRun {
                 open.write(PROCESS, offset.unwrap_or(0) as u64, vec![value; len])
                     .await
             }
-            FileChange::Truncate(size) => open.truncate(PROCESS, size as u64).await,
+            FileChange::Truncate(size) => {
+                open.write_back().await;
+                open.truncate(PROCESS, size as u64).await
+            }
         };
         let (model, size) = (&self.files[file], self.files[file].bytes.len());
         let growth = model
@@ -207,7 +299,10 @@ impl OrderedRun {
             return;
         }
         let charge = |file: &usize| self.files[*file].charged_bytes(self.files[*file].bytes.len());
-        let used: usize = self.names.values().map(charge).sum();
+        let used: usize = BTreeSet::from_iter(self.names.values())
+            .into_iter()
+            .map(charge)
+            .sum();
         // A removed file may count until it is closed.
         let unnamed = self.descriptors.iter().filter(|it| !self.is_named(it.file));
         let removed: usize = unnamed.map(|it| charge(&it.file)).sum();
@@ -255,6 +350,7 @@ impl OrderedRun {
             host,
             file,
             kept,
+            ..
         } = &self.descriptors[at];
         let allowed = kept
             .clone()
@@ -338,8 +434,28 @@ impl OrderedRun {
         }
     }
 
+    /// All names of a file are in one directory.
+    async fn link_name(&mut self, host: usize, target: &'static str) {
+        let source = self.draw_name();
+        let Some(&file) = self
+            .names
+            .get(source)
+            .filter(|_| !self.names.contains_key(target))
+        else {
+            return;
+        };
+        let model = &self.files[file];
+        let is_plain = model.is_free_for(host) && model.hidden.is_none();
+        if !is_plain || is_nested(source) != is_nested(target) || self.quota_bytes.is_some() {
+            return;
+        }
+        info!("host {} links {source} to {target}", self.hosts[host].id);
+        demand("link", self.hosts[host].link([source, target]).await);
+        self.names.insert(target, file);
+    }
+
     async fn move_name(&mut self, host: usize, target: &'static str) {
-        let source = dice::pick(&NAMES);
+        let source = self.draw_name();
         let is_free = |name| {
             self.names
                 .get(name)
@@ -354,9 +470,19 @@ impl OrderedRun {
         if !is_free(source) || !is_free(target) || self.names.get(target).is_some_and(is_replaced) {
             return;
         }
-        let Some(file) = self.names.remove(source) else {
+        let Some(&file) = self.names.get(source) else {
             return;
         };
+        // Linux does nothing for two names of one file, and the shard keeps them together.
+        let is_bound =
+            self.names.get(target) == Some(&file) || is_nested(source) != is_nested(target);
+        if self.name_count(file) > 1 && source != target && is_bound {
+            return;
+        }
+        self.names.remove(source);
+        for descriptor in self.descriptors.iter().filter(|it| it.host == host) {
+            descriptor.open.write_back().await;
+        }
         let kernel = &self.hosts[host];
         if source == target {
             info!("host {} removes {source}", kernel.id);
@@ -369,4 +495,8 @@ impl OrderedRun {
         }
         self.last_change[host] = Instant::now();
     }
+}
+
+fn is_nested(path: &str) -> bool {
+    path.contains('/')
 }

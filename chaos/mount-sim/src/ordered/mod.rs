@@ -2,7 +2,8 @@
 //! answer is compared with a local file system: see [`model`].
 //!
 //! A host changes a file only when the other one has synced its changes, so that the result is
-//! certain. The mounts go on working between the calls. A run draws a quota, snapshots, a retention
+//! certain. Programs also write through mappings, look for holes, and make hard links.
+//! The mounts go on working between the calls. A run draws a quota, snapshots, a retention
 //! of zero and new leaders, and ends with a power cut.
 
 mod calls;
@@ -24,7 +25,9 @@ use crate::kernel::{HostKind, SimHost};
 use crate::shard::{DIR, place};
 use crate::verdict::{MountPromise, count_judged, demand, fail};
 
-const NAMES: [&str; 3] = ["a", "b", "c"];
+/// The paths that programs use. Under a quota they use the first three, because the model cluster
+/// sums up no trees.
+const NAMES: [&str; 4] = ["a", "b", "c", "d/e"];
 const CALLS: u32 = 80;
 
 /// For each name, the contents that it may have.
@@ -46,6 +49,7 @@ struct OrderedRun {
 
 pub async fn run_programs(cluster: &Arc<SimCluster>) {
     let mut run = OrderedRun::start(cluster).await;
+    demand("mkdir", run.hosts[0].ensure_directory("d", 0o755).await);
     let mut snapshots = Vec::new();
     for _ in 0..CALLS {
         match dice::below(100) {
@@ -89,10 +93,8 @@ pub async fn run_programs(cluster: &Arc<SimCluster>) {
 
 async fn check_directory(host: &Arc<SimHost>, dir: InodeId, state: DurableState) {
     for (name, allowed) in NAMES.into_iter().zip(state) {
-        let found = demand(
-            "read",
-            host.read_file(EntryName { dir, ..place(name) }).await,
-        );
+        let entry = demand("lookup", host.resolve_below(dir, name).await);
+        let found = demand("read", host.read_file(entry).await);
         count_judged();
         if !allowed.contains(&found) {
             let describe = |bytes: &Option<Vec<u8>>| bytes.as_deref().map(describe_bytes);

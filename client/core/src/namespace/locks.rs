@@ -58,11 +58,24 @@ impl Client {
     /// `Locked` if another client keeps the turn until the time-out. Also the
     /// [common errors](crate#errors). A retry is safe.
     pub async fn take_turn(&self, file: InodeId) -> Result<CommitTurn, ClientError> {
+        self.lock_turn(file, LockKind::Exclusive).await
+    }
+
+    /// Keeps the content of a file as it is, until the result is dropped. Commits and replacements
+    /// of all clients wait for that. Several clients can hold the same file.
+    ///
+    /// # Errors
+    /// As [`Client::take_turn`]. A retry is safe.
+    pub async fn hold_content(&self, file: InodeId) -> Result<CommitTurn, ClientError> {
+        self.lock_turn(file, LockKind::Shared).await
+    }
+
+    async fn lock_turn(&self, file: InodeId, kind: LockKind) -> Result<CommitTurn, ClientError> {
         let request = SetLocks {
             file,
             client: rand::random(),
             continues: false,
-            locks: vec![LockRange::whole(LockSpace::Turn, LockKind::Exclusive)],
+            locks: vec![LockRange::whole(LockSpace::Turn, kind)],
         };
         let deadline = self.deadline();
         while self.set_locks(request.clone()).await?.is_some() {

@@ -2,6 +2,8 @@
 //!
 //! Pure.
 
+use std::ops::Range;
+
 use eggs_proto::{PAGE_BYTES, PolicySet};
 
 use super::rope::ChunkRope;
@@ -25,6 +27,19 @@ impl PieceContent {
             Self::Inline(bytes.to_vec())
         } else {
             Self::Blocks(bytes)
+        }
+    }
+
+    /// Copies the part of a range that lies within the piece.
+    pub(super) fn copy_range(&self, range: Range<u64>) -> Vec<u8> {
+        let within = |len: usize| {
+            let clamp = |at: u64| at.min(len as u64) as usize;
+            clamp(range.start)..clamp(range.end)
+        };
+        match self {
+            Self::Inline(bytes) => bytes[within(bytes.len())].to_vec(),
+            Self::Hole(size) => vec![0; range.end.min(*size).saturating_sub(range.start) as usize],
+            Self::Blocks(rope) => Vec::from_iter(rope.parts(within(rope.len()))).concat(),
         }
     }
 }

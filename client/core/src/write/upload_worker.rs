@@ -19,7 +19,7 @@ use super::piece::PieceContent;
 use super::rope::ChunkRope;
 use super::store_blocks::store_blocks;
 use super::transient::{NewFile, TransientFile};
-use super::uploader::{FilePiece, FirstError, UploadJob};
+use super::uploader::{FilePiece, UploadJob, UploadProgress};
 use crate::error::ClientError;
 
 /// Maximum number of extents per file to store concurrently.
@@ -37,21 +37,21 @@ pub(super) struct UploadWorker {
     /// Proofs of stored extents that the shard does not have yet. There are at most
     /// [`IN_FLIGHT_MAX`], because each placement carries one of them.
     proved: VecDeque<ExtentProofs>,
-    failed: Arc<FirstError>,
+    progress: Arc<UploadProgress>,
 }
 
 impl UploadWorker {
     pub(super) fn new(
         plan: NewFile,
         transient: Arc<OnceLock<Arc<TransientFile>>>,
-        failed: Arc<FirstError>,
+        progress: Arc<UploadProgress>,
     ) -> Self {
         Self {
             plan,
             transient,
             stores: JoinSet::new(),
             proved: VecDeque::new(),
-            failed,
+            progress,
         }
     }
 
@@ -59,10 +59,10 @@ impl UploadWorker {
         loop {
             match timeout(IDLE, jobs.recv()).await {
                 Ok(Some(UploadJob::Store(piece, request))) => {
-                    if self.failed.check().is_ok()
+                    if self.progress.check().is_ok()
                         && let Err(error) = request.scope(self.store_piece(piece)).await
                     {
-                        self.failed.set(error);
+                        self.progress.fail(error);
                     }
                 }
                 // Sending fails if the writer was dropped. Then the reply does not matter.
@@ -72,12 +72,7 @@ impl UploadWorker {
                 }
                 Ok(Some(UploadJob::Certify(told))) => {
                     self.wait_for_stores(0).await;
-                    if self.failed.check().is_ok()
-                        && let Err(error) = self.certify_extents().await
-                    {
-                        self.failed.set(error);
-                    }
-                    let _ = told.send(());
+                    let _ = told.send(self.certify_extents().await);
                 }
                 Ok(None) => return,
                 Err(_idle) => self.keep_alive().await,
@@ -108,8 +103,8 @@ impl UploadWorker {
     fn record_stored(&mut self, stored: Result<Result<ExtentProofs, ClientError>, JoinError>) {
         match stored {
             Ok(Ok(proofs)) => self.proved.push_back(proofs),
-            Ok(Err(error)) => self.failed.set(error),
-            Err(_) => self.failed.set(ClientError::shutting_down()),
+            Ok(Err(error)) => self.progress.fail(error),
+            Err(_) => self.progress.fail(ClientError::shutting_down()),
         }
     }
 
@@ -142,7 +137,7 @@ impl UploadWorker {
                     offset,
                     content: bytes,
                 })
-                .await
+                .await?;
             }
             PieceContent::Hole(size) => {
                 let transient = self.ensure_file().await?;
@@ -152,20 +147,24 @@ impl UploadWorker {
                     offset,
                     size,
                 })
-                .await
+                .await?;
             }
             PieceContent::Blocks(bytes) => {
                 self.wait_for_stores(IN_FLIGHT_MAX - 1).await;
-                self.failed.check()?;
+                self.progress.check()?;
                 let encoding = self.encode(bytes, piece.policies);
                 let encoded = fallible_step(|| "encode".to_owned(), encoding).await?;
                 let (transient, placed) = self.place_extent(offset, &encoded).await?;
+                let progress = self.progress.clone();
                 self.stores.spawn(inherit(async move {
-                    store_blocks(&transient, offset, encoded, placed).await
+                    let stored = store_blocks(&transient, offset, encoded, placed).await;
+                    stored.inspect(|_| progress.note_stored(offset))
                 }));
-                Ok(())
+                return Ok(());
             }
         }
+        self.progress.note_stored(offset);
+        Ok(())
     }
 
     async fn simple_change(

@@ -1,10 +1,13 @@
 //! Handle of the task that uploads the extents of one file.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use eggs_proto::PolicySet;
 use eggs_proto::shard::ExtentProofs;
 use eggs_trace::TraceContext;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -29,8 +32,8 @@ pub(super) enum UploadJob {
     /// Replies when all earlier pieces are stored, with the proofs that the shard does not have
     /// yet.
     Drain(oneshot::Sender<Vec<ExtentProofs>>),
-    /// Replies when all earlier pieces are stored and certified.
-    Certify(oneshot::Sender<()>),
+    /// Replies when all earlier pieces have failed, or are stored and certified.
+    Certify(oneshot::Sender<Result<(), ClientError>>),
 }
 
 /// Handle of the upload task. Dropping it stops the task.
@@ -38,27 +41,39 @@ pub(super) struct ExtentUploader {
     /// Empty until the file exists.
     transient: Arc<OnceLock<Arc<TransientFile>>>,
     jobs: mpsc::Sender<UploadJob>,
-    failed: Arc<FirstError>,
+    progress: Arc<UploadProgress>,
     _task: AbortOnDropHandle<()>,
 }
 
-/// The first error. The file accepts no more data after it.
+/// What the task shares with its handle.
 #[derive(Default)]
-pub(super) struct FirstError(OnceLock<ClientError>);
+pub(super) struct UploadProgress {
+    /// The first error. The file accepts no more data after it.
+    failure: OnceLock<ClientError>,
+    /// The pieces that are not stored yet, by offset. They stay readable after an error.
+    unstored: Mutex<BTreeMap<u64, PieceContent>>,
+}
+
+/// Where the first bytes of a range are.
+pub(super) enum UploadedPart {
+    InMemory(Vec<u8>),
+    /// The cluster has this many.
+    Stored(u64),
+}
 
 impl ExtentUploader {
     /// Starts the task. Without `made`, it creates the file with the first piece.
     pub(super) fn start(plan: NewFile, made: Option<Arc<TransientFile>>) -> Self {
         let (sender, receiver) = mpsc::channel(WAITING_MAX);
-        let failed = Arc::new(FirstError::default());
+        let progress = Arc::new(UploadProgress::default());
         let transient = Arc::new(made.map_or_else(OnceLock::new, OnceLock::from));
         let runtime = plan.client.inner.runtime.clone();
-        let upload_worker = UploadWorker::new(plan, transient.clone(), failed.clone());
+        let upload_worker = UploadWorker::new(plan, transient.clone(), progress.clone());
         let task = runtime.spawn(upload_worker.run(receiver));
         Self {
             transient,
             jobs: sender,
-            failed,
+            progress,
             _task: AbortOnDropHandle::new(task),
         }
     }
@@ -68,14 +83,29 @@ impl ExtentUploader {
         &self,
         make: impl FnOnce() -> FilePiece,
     ) -> Result<(), ClientError> {
-        self.failed.check()?;
+        self.progress.check()?;
         let place = self
             .jobs
             .reserve()
             .await
             .map_err(|_| ClientError::shutting_down())?;
-        place.send(UploadJob::Store(make(), TraceContext::current()));
+        let piece = make();
+        (self.progress.unstored.lock()).insert(piece.offset, piece.content.clone());
+        place.send(UploadJob::Store(piece, TraceContext::current()));
         Ok(())
+    }
+
+    /// Finds the start of a range of the pieces.
+    pub(super) fn find_part(&self, range: Range<u64>) -> UploadedPart {
+        let unstored = self.progress.unstored.lock();
+        if let Some((offset, piece)) = unstored.range(..=range.start).next_back() {
+            let bytes = piece.copy_range(range.start - offset..range.end - offset);
+            if !bytes.is_empty() {
+                return UploadedPart::InMemory(bytes);
+            }
+        }
+        let next = unstored.range(range.clone()).next();
+        UploadedPart::Stored(next.map_or(range.end, |(offset, _)| *offset) - range.start)
     }
 
     /// Waits until all pieces are stored. Returns the proofs that the shard does not have yet.
@@ -84,17 +114,16 @@ impl ExtentUploader {
         let sent = self.jobs.send(UploadJob::Drain(sender)).await;
         sent.map_err(|_| ClientError::shutting_down())?;
         let proofs = receiver.await.map_err(|_| ClientError::shutting_down())?;
-        self.failed.check()?;
+        self.progress.check()?;
         Ok(proofs)
     }
 
-    /// Waits until all pieces are stored and certified, and therefore readable.
+    /// Waits until each piece has failed, or is stored and certified, and therefore readable.
     pub(super) async fn certify_all(&self) -> Result<(), ClientError> {
         let (sender, receiver) = oneshot::channel();
         let sent = self.jobs.send(UploadJob::Certify(sender)).await;
         sent.map_err(|_| ClientError::shutting_down())?;
-        receiver.await.map_err(|_| ClientError::shutting_down())?;
-        self.failed.check()
+        receiver.await.map_err(|_| ClientError::shutting_down())?
     }
 
     /// Returns the transient file. Waits for its creation.
@@ -118,12 +147,16 @@ impl ExtentUploader {
     }
 }
 
-impl FirstError {
+impl UploadProgress {
     pub(super) fn check(&self) -> Result<(), ClientError> {
-        self.0.get().cloned().map_or(Ok(()), Err)
+        self.failure.get().cloned().map_or(Ok(()), Err)
     }
 
-    pub(super) fn set(&self, error: ClientError) {
-        self.0.get_or_init(|| error);
+    pub(super) fn fail(&self, error: ClientError) {
+        self.failure.get_or_init(|| error);
+    }
+
+    pub(super) fn note_stored(&self, offset: u64) {
+        self.unstored.lock().remove(&offset);
     }
 }

@@ -13,7 +13,7 @@ use super::chunk_pool::CHUNK_BYTES;
 use super::piece::{PieceContent, gather_bytes, split_hole};
 use super::tail::UnsentTail;
 use super::transient::{NewFile, TransientFile};
-use super::uploader::{ExtentUploader, FilePiece};
+use super::uploader::{ExtentUploader, FilePiece, UploadedPart};
 use crate::client::Client;
 use crate::error::{ClientError, ClosedReason};
 
@@ -188,10 +188,11 @@ impl FileWriter {
 
     /// Reads what was appended so far; returns fewer than `len` bytes only at the end.
     ///
-    /// Waits for running uploads, unless all these bytes are still in memory.
+    /// Waits for running uploads, unless all these bytes are still in memory. The bytes of a failed
+    /// upload stay there, so the caller can save them elsewhere.
     ///
     /// # Errors
-    /// As [`FileWriter::sync`] and [`crate::FileReader::read_at`]. A retry is safe.
+    /// As [`crate::FileReader::read_at`]. A retry is safe.
     pub async fn read_at(&mut self, offset: u64, len: usize) -> Result<Bytes, ClientError> {
         let end = offset.saturating_add(len as u64).min(self.len());
         if offset >= end {
@@ -202,18 +203,14 @@ impl FileWriter {
             return Ok(self.tail.copy_range(in_tail(offset)..in_tail(end)).freeze());
         }
         let mut whole = Vec::with_capacity(len.min(1 << 30));
-        if let Some(uploader) = &self.uploader {
-            uploader.certify_all().await?;
-            let stored = self.tail_offset;
-            let transient = uploader.transient().await?;
-            let content = ContentStamp {
-                version: transient.file,
-                size: stored,
+        let (mut rest, uploader) = (offset..end.min(self.tail_offset), self.uploader.as_ref());
+        while let Some(uploader) = uploader.filter(|_| !rest.is_empty()) {
+            let part = match uploader.find_part(rest.clone()) {
+                UploadedPart::InMemory(bytes) => bytes.into(),
+                UploadedPart::Stored(size) => read_stored(uploader, rest.start, size).await?,
             };
-            let cookie = Some(transient.cookie);
-            let reader = self.client.reader_for(transient.file, cookie, content);
-            let part = end.min(stored) - offset;
-            whole.extend_from_slice(&reader.read_at(offset, part as usize).await?);
+            whole.extend_from_slice(&part);
+            rest.start += part.len() as u64;
         }
         if end > self.tail_offset {
             whole.extend_from_slice(&self.tail.copy_range(0..in_tail(end)));
@@ -368,6 +365,28 @@ impl FileWriter {
         uploader.push_piece(make).await?;
         self.tail_offset += size;
         Ok(())
+    }
+}
+
+/// Reads `len` bytes, at least one, that an uploader has stored.
+async fn read_stored(
+    uploader: &ExtentUploader,
+    offset: u64,
+    len: u64,
+) -> Result<Bytes, ClientError> {
+    uploader.certify_all().await?;
+    let transient = uploader.transient().await?;
+    let (file, size) = (transient.file, offset + len);
+    let content = ContentStamp {
+        version: file,
+        size,
+    };
+    let reader = transient
+        .client
+        .reader_for(file, Some(transient.cookie), content);
+    match reader.read_at(offset, len as usize).await? {
+        bytes if bytes.is_empty() => Err(ClientError::Damaged { file, offset }),
+        bytes => Ok(bytes),
     }
 }
 

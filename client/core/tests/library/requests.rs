@@ -102,8 +102,12 @@ async fn read_back_certifies_extents_and_publish_completes_the_file() {
     for part in bytes.chunks(1 << 20) {
         writer.write(part).await.unwrap();
     }
-    let part = writer.read_at(30 << 20, 100).await.unwrap();
-    assert!(part[..] == bytes[30 << 20..(30 << 20) + 100]);
+    // The bytes come from memory until their extent is stored.
+    while !cluster.asked().iter().any(|kind| kind == "Extents") {
+        let part = writer.read_at(30 << 20, 100).await.unwrap();
+        assert!(part[..] == bytes[30 << 20..(30 << 20) + 100]);
+        tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+    }
     let taken = put(&client, ROOT, "taken", b"x").await;
     cluster.asked();
     let change = AttributeChange::default();

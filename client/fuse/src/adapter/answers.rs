@@ -15,7 +15,7 @@ use crate::file_system::FileSystem;
 use crate::kernel::attr::{SeenAttributes, file_attr, file_type, to_inode, to_node};
 use crate::kernel::errno::{Errno, FsResult};
 use crate::ops::OpenedFile;
-use crate::tables::directory::ListedEntry;
+use crate::ops::listing::ListedEntry;
 
 /// Block size of `statfs`, in bytes.
 pub(crate) const STATFS_BYTES: u32 = 4096;
@@ -45,7 +45,11 @@ impl FileSystem {
     pub(crate) fn shown_number(&self, inode: InodeId) -> INodeNo {
         let long = self.kernel_node(to_node(inode)).0;
         let short = (long as u32 ^ (long >> 32) as u32).max(1).into();
-        INodeNo(if self.settings.inode32 { short } else { long })
+        INodeNo(if self.mount.settings.inode32 {
+            short
+        } else {
+            long
+        })
     }
 
     /// Checks a name that came from the kernel.
@@ -66,7 +70,7 @@ fn attributes_ttl(fs: &FileSystem, seen: &SeenAttributes) -> Duration {
     if seen.is_volatile && !seen.attributes.inode.is_frozen() {
         Duration::ZERO
     } else {
-        cache_ttl(fs.client.attributes_ttl(&seen.attributes))
+        cache_ttl(fs.mount.client.attributes_ttl(&seen.attributes))
     }
 }
 
@@ -102,7 +106,7 @@ pub(crate) fn answer_lookup(
     place: &EntryName,
     outcome: FsResult<SeenAttributes>,
 ) {
-    let name_time_out = |inode| cache_ttl(fs.client.name_ttl(place.dir, &place.name, inode));
+    let name_time_out = |inode| cache_ttl(fs.mount.client.name_ttl(place.dir, &place.name, inode));
     match outcome {
         Ok(seen) => {
             let inode = seen.attributes.inode;
@@ -110,7 +114,7 @@ pub(crate) fn answer_lookup(
             if inode.kind() == InodeKind::File {
                 name = name.min(kept);
             }
-            if fs.settings.inode32 {
+            if fs.mount.settings.inode32 {
                 kept = Duration::ZERO; // an entry cannot have the short number
             }
             let entry = show_attributes(fs, seen.node, &seen.attributes);
@@ -127,7 +131,7 @@ pub(crate) fn answer_lookup(
 /// An NFS server checks only modes, and must not give a group the rights of an ACL's mask.
 fn show_attributes(fs: &FileSystem, ino: INodeNo, attributes: &Attributes) -> FileAttr {
     let mut shown = file_attr(ino, attributes);
-    if fs.settings.gateway && AclKind::Access.is_in(attributes.mode) {
+    if fs.mount.settings.gateway && AclKind::Access.is_in(attributes.mode) {
         shown.perm &= !0o077;
     }
     shown
@@ -162,9 +166,9 @@ pub(crate) fn answer_created(
 /// How long the kernel may keep the attributes of a file that was just created. While its name is
 /// free in the cluster, only the kernel's own requests change them.
 pub(crate) fn hidden_file_ttl(fs: &FileSystem, place: &EntryName) -> Duration {
-    match fs.settings.inode32 {
+    match fs.mount.settings.inode32 {
         true => Duration::ZERO,
-        false => cache_ttl(fs.client.name_ttl(place.dir, &place.name, None)),
+        false => cache_ttl(fs.mount.client.name_ttl(place.dir, &place.name, None)),
     }
 }
 
@@ -186,12 +190,12 @@ pub(crate) fn add_entry(
         let kind = file_type(inode.kind(), entry.mode);
         return !reply.add_without_attr(ino, entry.next, kind, name);
     };
-    let name_time_out = cache_ttl(fs.client.name_ttl(dir, &place.name, Some(inode)));
+    let name_time_out = cache_ttl(fs.mount.client.name_ttl(dir, &place.name, Some(inode)));
     let kept = name_time_out.min(attributes_ttl(fs, &seen));
     let shown = show_attributes(fs, ino, &seen.attributes);
     let fits = !reply.add(entry.next, name, &kept, &shown, GENERATION);
     if fits {
-        fs.names.lock().record_lookup(place, &seen);
+        fs.mount.names.lock().record_lookup(place, &seen);
     }
     fits
 }

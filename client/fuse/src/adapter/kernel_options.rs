@@ -6,8 +6,8 @@ use std::sync::{Arc, OnceLock};
 use fuser::{Filesystem, InitFlags, KernelConfig, Request};
 
 use crate::file_system::FileSystem;
+use crate::ledger::KernelOffer;
 use crate::ops::WRITE_BYTES_MAX;
-use crate::takeover::KernelOffer;
 
 /// Requests that the kernel sends without waiting: readahead and RELEASE. If RELEASE had to queue
 /// for a place, a later request could overtake it.
@@ -65,7 +65,7 @@ pub(super) fn negotiate_capabilities(config: &mut KernelConfig, fs: &FileSystem)
     // Linux 6.12, on a mount for all users. The kernel then names a user only as an owner.
     // The mount cannot ask for the user of a process in another container, such as an NFS server.
     let has_own_container = std::process::id() == 1;
-    if !fs.settings.gateway && !has_own_container {
+    if !fs.mount.settings.gateway && !has_own_container {
         let _ = config.add_capabilities(InitFlags::FUSE_ALLOW_IDMAP);
     }
     // Linux 5.11. With this flag itself, the kernel would clear set-id bits in fewer cases.
@@ -73,7 +73,7 @@ pub(super) fn negotiate_capabilities(config: &mut KernelConfig, fs: &FileSystem)
         .capabilities()
         .contains(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
     // An entry of a listing has one number for programs and for the kernel.
-    if is_recent && !fs.settings.inode32 && !fs.settings.gateway {
+    if is_recent && !fs.mount.settings.inode32 && !fs.mount.settings.gateway {
         let _ = config
             .add_capabilities(InitFlags::FUSE_DO_READDIRPLUS | InitFlags::FUSE_READDIRPLUS_AUTO);
     }

@@ -10,8 +10,8 @@ use super::FuseAdapter;
 use super::answers::answer_empty;
 use super::tasks::RequestSubject;
 use crate::kernel::errno::Errno;
-use crate::mount::metrics::MountOperation as Op;
-use crate::takeover::LockWaiter;
+use crate::kernel::pause::LockWaiter;
+use crate::metrics::MountOperation as Op;
 
 /// A lock as the kernel describes it, without its kind.
 pub(super) const fn lock_of(
@@ -88,7 +88,7 @@ impl FuseAdapter {
         };
         self.serve(Op::Lock, req, file, |fs, _| {
             self.interrupts.until_killed(req, async move {
-                let Some(held) = take!(fs.test_lock(&wanted).await, reply) else {
+                let Some(held) = take!(fs.locks.test_lock(&wanted).await, reply) else {
                     return reply.locked(0, 0, LockType::Unlock, 0);
                 };
                 let (first, last) = (held.range.first, held.range.last.min(i64::MAX as u64));

@@ -32,9 +32,9 @@ use crate::kernel::errno::Errno;
 use crate::kernel::interrupts::RequestInterrupts;
 use crate::kernel::link::QUEUE_MARKER;
 use crate::kernel::xattrs;
-use crate::mount::metrics::MountOperation as Op;
-use crate::ops::{CopyRequest, SetattrRequest, WriteRequest};
-use crate::tables::directory::ListedEntry;
+use crate::metrics::MountOperation as Op;
+use crate::ops::listing::ListedEntry;
+use crate::ops::{CopyRequest, ReadPath, SetattrRequest, WriteRequest};
 use locks::lock_of;
 use tasks::RequestSubject::{File, Nodes};
 use tasks::RequestTimer;
@@ -107,7 +107,7 @@ impl Filesystem for FuseAdapter {
 
     fn forget(&self, req: &Request, ino: INodeNo, nlookup: u64) {
         let _timer = RequestTimer::start(Op::Forget, req);
-        self.fs.names.lock().forget(ino, nlookup);
+        self.fs.mount.names.lock().forget(ino, nlookup);
     }
 
     fn getattr(&self, req: &Request, ino: INodeNo, _fh: Option<FileHandle>, reply: ReplyAttr) {
@@ -115,8 +115,8 @@ impl Filesystem for FuseAdapter {
         // Each path leads through directories, so those do not wait for the closes in them.
         let is_directory = take!(to_inode(ino), reply).is_directory();
         let touched: &[_] = if is_directory { &[] } else { &[ino] };
-        self.serve(Op::Getattr, req, Nodes(touched), |fs, who| async move {
-            answer_attributes(&fs, reply, fs.getattr_by(who, ino).await);
+        self.serve(Op::Getattr, req, Nodes(touched), |fs, _| async move {
+            answer_attributes(&fs, reply, fs.stat(ino).await);
         });
     }
 
@@ -151,7 +151,7 @@ impl Filesystem for FuseAdapter {
     fn readlink(&self, req: &Request, ino: INodeNo, reply: ReplyData) {
         let inode = take!(to_inode(ino), reply);
         self.serve(Op::Readlink, req, Nodes(&[ino]), |fs, _| async move {
-            let target = take!(fs.client.read_link(inode).await, reply);
+            let target = take!(fs.mount.client.read_link(inode).await, reply);
             reply.data(&target);
         });
     }
@@ -344,13 +344,15 @@ impl Filesystem for FuseAdapter {
         offset: u64,
         size: u32,
         _flags: OpenFlags,
-        _lock_owner: Option<LockOwner>,
+        lock_owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
+        // Pages that the kernel fills belong to no process.
+        let path = lock_owner.map_or(ReadPath::PageCache, |_| ReadPath::Direct);
         let interrupts = &self.interrupts;
         self.serve(Op::Read, req, File(fh), |fs, _| {
             interrupts.until_killed(req, async move {
-                let data = take!(fs.read(fh.0, offset, size).await, reply);
+                let data = take!(fs.read(fh.0, offset, size, path).await, reply);
                 reply.data(&data);
             })
         });
@@ -478,7 +480,7 @@ impl Filesystem for FuseAdapter {
 
     fn opendir(&self, req: &Request, _ino: INodeNo, _flags: OpenFlags, reply: ReplyOpen) {
         let _timer = RequestTimer::start(Op::Opendir, req);
-        let handle = self.fs.handles.next_number();
+        let handle = self.fs.files.handles.next_number();
         reply.opened(FileHandle(handle), FopenFlags::empty());
     }
 
@@ -531,7 +533,7 @@ impl Filesystem for FuseAdapter {
         reply: ReplyEmpty,
     ) {
         let _timer = RequestTimer::start(Op::Releasedir, req);
-        self.fs.handles.directories.lock().remove(&fh.0);
+        self.fs.listings.lock().remove(&fh.0);
         reply.ok();
     }
 

@@ -15,7 +15,7 @@ use super::FuseAdapter;
 use crate::file_system::FileSystem;
 use crate::kernel::attr::to_inode;
 use crate::kernel::caller::{Caller, OVERFLOW_ID, UNNAMED_ID};
-use crate::mount::metrics::{self, MountOperation as Op};
+use crate::metrics::{self, MountOperation as Op};
 
 /// Marks a request that a crashed daemon has read before: `FUSE_UNIQUE_RESEND`.
 const RESENT: u64 = 1 << 63;
@@ -83,10 +83,10 @@ impl FuseAdapter {
                 (eggs_trace::new_id(), uid, inodes.collect())
             }
             RequestSubject::File(FileHandle(file)) => {
-                let open = fs.handles.any_file(file).ok();
-                directory = open
-                    .as_ref()
-                    .and_then(|it| Some(fs.names.lock().place_near(it.node.id, fs.root)?.dir));
+                let open = fs.files.handles.any_file(file).ok();
+                directory = open.as_ref().and_then(|it| {
+                    Some(fs.mount.names.lock().place_near(it.node.id, fs.root)?.dir)
+                });
                 program = program.or(open.as_ref().map(|it| it.program));
                 let opener = open.and_then(|open| open.opener);
                 (eggs_trace::id_of_file(file), opener, Vec::new())
@@ -104,7 +104,7 @@ impl FuseAdapter {
             Op::Setattr | Op::Mkdir | Op::Rmdir | Op::Mknod | Op::Symlink
         ) && touched.iter().all(|inode| inode.is_directory());
         let closes = match changes_directory {
-            true => fs.gates.unordered_for(&touched).left_future(),
+            true => fs.mount.gates.unordered_for(&touched).left_future(),
             false => fs.wait_for_closes(&touched).right_future(),
         };
         let work = work(fs.clone(), who);

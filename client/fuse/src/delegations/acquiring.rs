@@ -17,10 +17,9 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{DelegationState, DelegationUse, HeldDelegation};
-use crate::file_system::FileSystem;
+use super::{DelegationState, DelegationUse, HeldDelegation, MountDelegations};
 use crate::kernel::errno::{Errno, FsResult};
-use crate::takeover::{LedgerKey, LedgerRecord};
+use crate::ledger::{LedgerKey, LedgerRecord};
 
 /// Most directories that the mount acquires ahead.
 const SUBTREE_MAX: u32 = 256;
@@ -36,11 +35,11 @@ pub(crate) enum DelegationScope {
     Subtree,
 }
 
-impl FileSystem {
+impl MountDelegations {
     /// Returns true if the policy of a directory and the identity of the mount allow a delegation.
     pub(crate) async fn may_acquire(&self, dir: InodeId) -> FsResult<bool> {
-        let client = &self.client;
-        if client.identity().is_some() || dir.is_read_only() || self.settings.gateway {
+        let client = &self.mount.client;
+        if client.identity().is_some() || dir.is_read_only() || self.mount.settings.gateway {
             return Ok(false);
         }
         match client.policies(dir).await {
@@ -58,9 +57,7 @@ impl FileSystem {
         dir: InodeId,
         scope: DelegationScope,
     ) -> Option<DelegationUse> {
-        self.delegations
-            .wait_until(|| self.delegations.check_backlog())
-            .await;
+        self.wait_until(|| self.check_backlog()).await;
         let delegation = self.delegation_for(dir)?;
         let _operation = delegation.operations.clone().read_owned().await;
         let explores =
@@ -91,7 +88,9 @@ impl FileSystem {
     ) -> Option<Option<DelegatedDirectory>> {
         let core = &delegation.state.lock().core;
         // After a request with an unknown outcome, the shards take this mount for another client.
-        if delegation.holder != self.client.id() || core.directories().len() >= DIRECTORIES_MAX {
+        if delegation.holder != self.mount.client.id()
+            || core.directories().len() >= DIRECTORIES_MAX
+        {
             delegation.ending.cancel();
         }
         let is_usable = !delegation.ending.is_cancelled() && boot_time() < core.usable_until()?;
@@ -99,12 +98,12 @@ impl FileSystem {
     }
 
     fn delegation_for(self: &Arc<Self>, dir: InodeId) -> Option<Arc<HeldDelegation>> {
-        let (mut tables, now) = (self.delegations.tables.lock(), Instant::now());
+        let (mut tables, now) = (self.tables.lock(), Instant::now());
         if tables.is_leaving || tables.is_shunned(dir) {
             return None;
         }
         let delegation = tables.held.entry(dir.shard()).or_insert_with(|| {
-            let holder = self.client.id();
+            let holder = self.mount.client.id();
             let delegation = Arc::new(HeldDelegation {
                 holder,
                 state: Mutex::new(DelegationState {
@@ -136,7 +135,7 @@ impl FileSystem {
             limit: SUBTREE_MAX,
         };
         let Ok(ShardReply::Inodes { inodes, more }) =
-            self.client.shard_query(dir.shard(), query).await
+            self.mount.client.shard_query(dir.shard(), query).await
         else {
             return Vec::new();
         };
@@ -153,7 +152,7 @@ impl FileSystem {
         delegation: &HeldDelegation,
         mut directories: Vec<InodeId>,
     ) {
-        directories.retain(|dir| !self.delegations.tables.lock().is_shunned(*dir));
+        directories.retain(|dir| !self.tables.lock().is_shunned(*dir));
         directories.retain(|dir| delegation.state.lock().core.directory(*dir).is_none());
         let Some(&dir) = directories.first() else {
             return;
@@ -164,23 +163,25 @@ impl FileSystem {
             directories,
         };
         let acquired = self
+            .mount
             .client
             .shard_change(dir.shard(), request)
             .await
             .unwrap_or_default();
         if acquired.first().is_none_or(|first| first.dir != dir) {
-            self.delegations.pause_acquiring(vec![dir]);
+            self.pause_acquiring(vec![dir]);
         }
         let core = &mut delegation.state.lock().core;
         core.on_acquired(asked, acquired);
-        self.client
+        self.mount
+            .client
             .note_delegations(core.directories(), core.usable_until());
     }
 
     fn record_use(&self, state: &mut DelegationState, dir: InodeId) {
         state.used = Instant::now();
         if state.recorded.insert(dir) {
-            self.ledger.put(|| LedgerRecord::Delegation(dir));
+            self.mount.ledger.put(|| LedgerRecord::Delegation(dir));
         }
     }
 
@@ -203,9 +204,9 @@ impl FileSystem {
             && state.recorded.remove(&removed)
         {
             state.explored.remove(&removed);
-            self.ledger.remove(LedgerKey::Delegation(removed));
+            self.mount.ledger.remove(LedgerKey::Delegation(removed));
         }
-        self.client.note_queued(&mut change);
+        self.mount.client.note_queued(&mut change);
         let number = state.core.queue_change(change);
         if [1, DELEGATION_CHANGES_MAX].contains(&state.core.backlog()) {
             delegation.news.notify_one();

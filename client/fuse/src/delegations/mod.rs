@@ -5,10 +5,12 @@
 //! protected as it would be without a delegation.
 
 mod acquiring;
+mod losses;
+pub(crate) mod recalls;
 mod sending;
 
 use std::collections::{HashMap, HashSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use eggs_client::{ChangeQueue, QueueNeed, boot_time};
@@ -23,9 +25,11 @@ use tokio::sync::{Notify, OwnedRwLockReadGuard, RwLock};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use self::losses::DirectoryLosses;
+use self::recalls::RecallListeners;
 use crate::bugs::{MountBug, planted};
+use crate::context::MountContext;
 use crate::kernel::errno::{Errno, FsResult};
-use crate::takeover::{Ledger, LedgerKey, LedgerRecord};
 
 pub(crate) use acquiring::DelegationScope;
 
@@ -38,26 +42,29 @@ pub(crate) const DELEGATED_OPEN_MAX: usize = 64;
 pub(crate) const DELEGATED_FILE_BYTES_MAX: u64 = 1 << 20;
 /// After a recall or a refusal, the mount does not ask for a directory for this time.
 const SHUNNED: Duration = Duration::from_secs(2);
-/// Most directories whose losses are remembered one by one.
-const LOSSES_MAX: usize = 4096;
+
+/// The open new files of a mount, as far as a delegation has to know them before it ends.
+pub(crate) trait DelegatedFiles: Send + Sync {
+    /// Returns true if a file relies on the delegation, and is not queued yet.
+    fn rely_on(&self, delegation: &Arc<HeldDelegation>) -> bool;
+    /// Protects each such file as it would be without the delegation.
+    fn do_without(self: Arc<Self>, delegation: Arc<HeldDelegation>) -> BoxFuture<'static, ()>;
+}
 
 pub(crate) struct MountDelegations {
+    mount: Arc<MountContext>,
     tables: Mutex<DelegationTables>,
     /// Signals that a batch has begun or was answered, or that a delegation is gone.
     progress: Notify,
-    ledger: Ledger,
-    /// Locked while the mount tells the registry of lost changes.
-    reporting: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) losses: DirectoryLosses,
+    pub(crate) recalls: RecallListeners,
+    files: OnceLock<Weak<dyn DelegatedFiles>>,
 }
 
 #[derive(Default)]
 struct DelegationTables {
     held: HashMap<ShardId, Arc<HeldDelegation>>,
     shunned: HashMap<InodeId, Instant>,
-    /// Directories that have lost changes since their last `fsync`, with the reason.
-    losses: HashMap<InodeId, Errno>,
-    /// Set if further directories have. Then `fsync` fails for each one with the policy.
-    has_further_losses: bool,
     /// Set when the daemon is about to hand the mount over.
     is_leaving: bool,
 }
@@ -151,13 +158,25 @@ impl ChangeQueue for MountDelegations {
 }
 
 impl MountDelegations {
-    pub(crate) fn new(ledger: Ledger) -> Self {
-        Self {
-            reporting: Arc::default(),
+    /// No delegations. From now on, the client waits for their changes where it has to.
+    pub(crate) fn new(mount: Arc<MountContext>) -> Arc<Self> {
+        let delegations = Arc::new(Self {
             tables: Mutex::default(),
             progress: Notify::new(),
-            ledger,
-        }
+            losses: DirectoryLosses::new(mount.ledger.clone()),
+            recalls: RecallListeners::default(),
+            files: OnceLock::new(),
+            mount,
+        });
+        delegations
+            .mount
+            .client
+            .set_change_queue(delegations.clone());
+        delegations
+    }
+
+    pub(crate) fn set_files(&self, files: Weak<dyn DelegatedFiles>) {
+        self.files.get_or_init(|| files);
     }
 
     fn get(&self, shard: ShardId) -> Option<Arc<HeldDelegation>> {
@@ -224,39 +243,9 @@ impl MountDelegations {
         }
     }
 
-    /// Makes the next `fsync` of a directory fail.
-    pub(crate) fn record_loss(&self, dir: InodeId, errno: Errno) {
-        let mut tables = self.tables.lock();
-        if tables.losses.len() < LOSSES_MAX {
-            self.ledger.put(|| LedgerRecord::Loss(dir, errno.0));
-            tables.losses.insert(dir, errno);
-        } else {
-            drop(tables);
-            self.record_further_losses();
-        }
-    }
-
-    /// Makes `fsync` fail for each directory that the mount may acquire.
-    pub(crate) fn record_further_losses(&self) {
-        self.ledger.put(|| LedgerRecord::FurtherLosses);
-        self.tables.lock().has_further_losses = true;
-    }
-
-    /// Returns why a directory has lost changes since the last call, if it has.
-    pub(crate) fn take_loss(&self, dir: InodeId) -> Option<Errno> {
-        let mut tables = self.tables.lock();
-        self.ledger.remove(LedgerKey::Loss(dir));
-        tables.losses.remove(&dir)
-    }
-
     /// From now on, the mount acquires no further directory.
     pub(crate) fn stop_acquiring(&self) {
         self.tables.lock().is_leaving = true;
-    }
-
-    /// Returns true if more directories have lost changes than the mount can remember.
-    pub(crate) fn has_further_losses(&self) -> bool {
-        self.tables.lock().has_further_losses
     }
 
     /// Returns all directories, and waits for that.
@@ -281,7 +270,7 @@ impl MountDelegations {
 
     /// Returns the delegation of a shard if another client waits for one of its directories. The
     /// mount may acquire the others again at once.
-    pub(crate) async fn answer_recall(&self, shard: ShardId, recall: &Recall) {
+    async fn answer_recall(&self, shard: ShardId, recall: &Recall) {
         let Some(delegation) = self.get(shard) else {
             return;
         };

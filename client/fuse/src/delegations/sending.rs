@@ -1,21 +1,19 @@
 //! The task that sends the batches of one shard, and returns its directories.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use eggs_client::{ClientError, boot_time};
 use eggs_open_file::DELEGATION_RENEWAL;
-use eggs_proto::damage::{DataEvent, RefusedWrite};
 use eggs_proto::shard::{DelegationBatch, DelegationStage};
 use eggs_proto::{DELEGATION_CHANGES_MAX, InodeId, LEASE_MS, ShardId};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::{DelegationState, HeldDelegation};
-use crate::file_system::FileSystem;
+use super::{DelegationState, HeldDelegation, MountDelegations};
 use crate::kernel::errno::Errno;
-use crate::mount::metrics;
-use crate::takeover::LedgerKey;
+use crate::ledger::LedgerKey;
+use crate::metrics;
 
 /// How long a change waits for others to share its batch, unless a request waits for it.
 const GATHER: Duration = Duration::from_millis(200);
@@ -34,7 +32,7 @@ impl HeldDelegation {
     }
 }
 
-impl FileSystem {
+impl MountDelegations {
     pub(super) async fn keep_delegation(
         self: Arc<Self>,
         shard: ShardId,
@@ -53,13 +51,13 @@ impl FileSystem {
                 directories,
                 stage: DelegationStage::End,
             };
-            let _expires_anyway = self.client.shard_change(shard, end).await;
+            let _expires_anyway = self.mount.client.shard_change(shard, end).await;
         }
         for dir in delegation.state.lock().recorded.drain() {
-            self.ledger.remove(LedgerKey::Delegation(dir));
+            self.mount.ledger.remove(LedgerKey::Delegation(dir));
         }
-        self.delegations.tables.lock().held.remove(&shard);
-        self.delegations.progress.notify_waiters();
+        self.tables.lock().held.remove(&shard);
+        self.progress.notify_waiters();
         // The listener has yet to answer. Otherwise the same recall would end the next delegation.
         tokio::time::sleep(IDLE).await;
     }
@@ -80,7 +78,7 @@ impl FileSystem {
                 .await;
             let gathered = delegation.state.lock().core.end_of_batch();
             delegation.state.lock().gathered = gathered;
-            self.delegations.progress.notify_waiters();
+            self.progress.notify_waiters();
             delegation
                 .gather_until(|state| !state.core.is_uploading(gathered))
                 .await;
@@ -89,12 +87,13 @@ impl FileSystem {
                 continue;
             };
             let is_renewal = !batch.directories.is_empty();
-            let reply = self.client.shard_change(shard, batch).await;
+            let reply = self.mount.client.shard_change(shard, batch).await;
             let state = &mut *delegation.state.lock();
             state.core.on_reply(&reply);
-            self.delegations.progress.notify_waiters();
+            self.progress.notify_waiters();
             if is_renewal || state.core.has_ended() {
-                self.client
+                self.mount
+                    .client
                     .note_delegations(state.core.directories(), state.core.usable_until());
             }
             if state.core.has_ended() {
@@ -108,8 +107,7 @@ impl FileSystem {
     /// Reports the changes that are left at the end of a delegation as lost.
     fn report_backlog(&self, state: &mut DelegationState, error: Option<ClientError>) {
         if let Some(error) = error {
-            self.delegations
-                .pause_acquiring(state.core.directories().collect());
+            self.pause_acquiring(state.core.directories().collect());
             state.errno = match Errno::from(error) {
                 errno @ Errno(libc::EDQUOT | libc::ENOSPC) => errno,
                 _other => Errno::IO,
@@ -121,10 +119,10 @@ impl FileSystem {
             *counts.entry(change.dir).or_default() += 1;
             change
                 .made_directory()
-                .inspect(|made| self.delegations.record_loss(*made, state.errno));
+                .inspect(|made| self.losses.record_loss(*made, state.errno));
         }
         if !counts.is_empty() {
-            self.client.note_lost_changes();
+            self.mount.client.note_lost_changes();
         }
         for (dir, changes) in counts {
             self.note_loss(dir, changes, state.errno);
@@ -137,27 +135,11 @@ impl FileSystem {
         tracing::warn!(
             %errno,
             "the last {changes} changes of {}/ were not stored, and its next fsync fails; \
-             new files are kept as old versions if possible: see `eggscli history`",
-            self.path_of(dir)
+             new files are kept as old versions, which `eggscli history` lists, or on this host",
+            self.mount.path_of(dir)
         );
-        self.delegations.record_loss(dir, errno);
-        if let Ok(only_report) = self.delegations.reporting.clone().try_lock_owned() {
-            let (client, news) = (
-                self.client.clone(),
-                DataEvent::Refused(RefusedWrite::ChangesLost),
-            );
-            tokio::spawn(async move {
-                // The host may still be cut off.
-                while client
-                    .call_registry(news.clone())
-                    .await
-                    .is_err_and(|it| it.is_retryable())
-                {
-                    tokio::time::sleep(IDLE).await;
-                }
-                drop(only_report);
-            });
-        }
+        self.losses.record_loss(dir, errno);
+        self.mount.report_loss();
     }
 
     /// Waits until the delegation is idle or wanted back. Then stops its operations, and lets the
@@ -177,29 +159,26 @@ impl FileSystem {
         }
         delegation.flush_now();
         // A closed file belongs in the queue. Otherwise it could outlast the loss of earlier ones.
-        if !self.files.delegated_nodes(delegation).is_empty() {
-            self.read_kernel_queue().await;
+        let files = self.files.get().and_then(Weak::upgrade);
+        if files
+            .as_ref()
+            .is_some_and(|files| files.rely_on(delegation))
+        {
+            self.mount.kernel.read_queue().await;
             let used = Vec::from_iter(delegation.state.lock().recorded.iter().copied());
-            self.gates.pending_for(&used).await;
+            self.mount.gates.pending_for(&used).await;
         }
         let alone = delegation.operations.write().await;
         {
             let core = &mut delegation.state.lock().core;
             core.on_recall();
-            self.client.note_delegations(core.directories(), None);
+            self.mount.client.note_delegations(core.directories(), None);
         }
         // The kernel may still have answers that only the delegation has covered.
         let uncached = Instant::now() + Duration::from_millis(LEASE_MS);
-        let open = self
-            .files
-            .delegated_nodes(delegation)
-            .into_iter()
-            .map(async |node| {
-                let mut file = node.lock().await?;
-                self.leave_delegation(&mut file).await;
-                self.settle_file(&node, file).await.map(drop)
-            });
-        futures::future::join_all(open).await; // the last close of each tries again
+        if let Some(files) = files {
+            files.do_without(delegation.clone()).await;
+        }
         drop(alone);
         sleep_until(uncached).await;
         delegation.state.lock().core.close();

@@ -188,6 +188,20 @@ impl FileContent {
         self.written = WrittenBytes::default();
     }
 
+    /// Returns true after an error of a `write` that has also lost earlier bytes.
+    pub(crate) const fn is_lost(&self) -> bool {
+        matches!(self.written, WrittenBytes::Lost(_))
+    }
+
+    /// Moves the written bytes into content of their own, with the same base.
+    pub(crate) fn take_written(&mut self) -> Self {
+        Self {
+            base: self.base.clone(),
+            inode: None,
+            written: std::mem::take(&mut self.written),
+        }
+    }
+
     /// Reads a range that lies within the file.
     pub(crate) async fn read(&mut self, file: &OpenFile, range: Range<u64>) -> FsResult<Bytes> {
         let (mut rest, mut all) = (range.clone(), Vec::new());

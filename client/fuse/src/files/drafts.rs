@@ -1,24 +1,17 @@
-//! Keeps the drafts of this mount alive, and answers when another host meets one (ADR 67).
-//!
-//! **Invariant:** the mount answers a recall only after it has ended the drafts of all files that
-//! were closed before the recall came. Linux queues RELEASE before `close` returns, so reading the
-//! kernel's queue to its end finds them all, without a timer.
+//! Keeps the drafts of this mount alive (ADR 67).
 
-use std::collections::HashMap;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError, SavedDraft};
-use eggs_proto::shard::{DraftEnding, RecallRequest};
-use eggs_proto::{Attributes, DRAFT_RENEW_MS, ShardId};
-use parking_lot::Mutex;
+use eggs_proto::shard::DraftEnding;
+use eggs_proto::{Attributes, DRAFT_RENEW_MS};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::bugs::{MountBug, planted};
-use crate::file_system::FileSystem;
+use super::OpenFiles;
+use crate::delegations::recalls::RecallListeners;
 
 /// The kernel releases a file within this time after its last close.
 const RELEASE_DELAY_MAX: Duration = Duration::from_millis(250);
@@ -26,8 +19,6 @@ const RELEASE_DELAY_MAX: Duration = Duration::from_millis(250);
 pub(crate) const RENEW_PAUSE: Duration = Duration::from_millis(DRAFT_RENEW_MS);
 /// Most drafts end within this time, so they need no listener for recalls.
 const LISTEN_AFTER: Duration = Duration::from_millis(2 * eggs_proto::DEFERRAL_MS);
-/// The pause after a shard has not answered.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// A draft that is renewed until this is dropped.
 pub(crate) struct KeptDraft {
@@ -43,41 +34,23 @@ pub(crate) struct KeptDraft {
     _keeper: AbortOnDropHandle<()>,
 }
 
-/// The tasks that wait for recalls, by shard and owner. Each lives as long as a draft or delegation
-/// needs it.
-#[derive(Default)]
-pub(crate) struct RecallListeners {
-    tasks: Mutex<HashMap<(ShardId, u64), Weak<RecallListener>>>,
-    answered: AtomicU64,
-    received: AtomicU64,
-}
-
-impl RecallListeners {
-    /// The value of [`KeptDraft::first_save`] for a request that is about to be sent.
-    pub(crate) fn mark_save(&self) -> (Instant, u64) {
-        (Instant::now(), self.received.load(Ordering::Acquire))
-    }
-}
-
-pub(crate) type RecallListener = AbortOnDropHandle<()>;
-
 impl KeptDraft {
     pub(crate) fn note_save(&mut self, recalls: &RecallListeners) {
-        self.last_save = (Instant::now(), recalls.answered.load(Ordering::Acquire));
+        self.last_save = (Instant::now(), recalls.answered());
     }
 
     /// Returns true if the time of the last save is no longer that at which the content appears:
     /// another host may have been given the old content since.
     pub(crate) fn is_shown_late(&self, recalls: &RecallListeners) -> bool {
         let (at, answered) = self.last_save;
-        at.elapsed() > RELEASE_DELAY_MAX || answered != recalls.answered.load(Ordering::Acquire)
+        at.elapsed() > RELEASE_DELAY_MAX || answered != recalls.answered()
     }
 
     /// Returns true if no other host can have been told that the file is still open.
     pub(crate) fn is_unrecalled(&self, recalls: &RecallListeners) -> bool {
         self.first_save.is_some_and(|(at, received)| {
             at.elapsed() < Duration::from_millis(eggs_proto::RECALL_MS / 2)
-                && received == recalls.mark_save().1
+                && received == recalls.received()
         })
     }
 
@@ -104,19 +77,19 @@ impl KeptDraft {
     }
 }
 
-impl FileSystem {
+impl OpenFiles {
     /// Keeps a draft. Its first renewal comes after `pause`.
     pub(crate) fn keep_draft(self: &Arc<Self>, saved: SavedDraft, pause: Duration) -> KeptDraft {
         let (file, owner) = (saved.file, saved.terms.owner);
         let renewed = Arc::new(tokio::sync::Mutex::new(saved.clone()));
-        let (fs, shared) = (self.clone(), renewed.clone());
+        let (files, shared) = (self.clone(), renewed.clone());
         let keeper = tokio::spawn(eggs_trace::inherit(async move {
             sleep(LISTEN_AFTER).await;
-            let _listener = fs.recall_listener(file.shard(), owner);
+            let _listener = files.delegations.recall_listener(file.shard(), owner);
             for pause in std::iter::successors(Some(pause), |_| Some(RENEW_PAUSE)) {
                 sleep(pause).await;
                 let draft = shared.lock().await;
-                match fs.client.renew_draft(draft.clone()).await {
+                match files.mount.client.renew_draft(draft.clone()).await {
                     Ok(()) => {}
                     // The next store finds out what has become of it.
                     Err(ClientError::Refused(_)) => return,
@@ -126,51 +99,11 @@ impl FileSystem {
         }));
         KeptDraft {
             renewed,
-            client: self.client.clone(),
+            client: self.mount.client.clone(),
             saved,
             last_save: (Instant::now(), u64::MAX),
             first_save: None,
             _keeper: AbortOnDropHandle::new(keeper),
-        }
-    }
-
-    pub(crate) fn recall_listener(
-        self: &Arc<Self>,
-        shard: ShardId,
-        owner: u64,
-    ) -> Arc<RecallListener> {
-        let mut listeners = self.recalls.tasks.lock();
-        listeners.retain(|_, listener| listener.strong_count() > 0);
-        if let Some(listener) = listeners.get(&(shard, owner)).and_then(Weak::upgrade) {
-            return listener;
-        }
-        let task = tokio::spawn(self.clone().answer_recalls(shard, owner));
-        let listener = Arc::new(AbortOnDropHandle::new(task));
-        listeners.insert((shard, owner), Arc::downgrade(&listener));
-        listener
-    }
-
-    async fn answer_recalls(self: Arc<Self>, shard: ShardId, owner: u64) {
-        let mut answered = None;
-        loop {
-            let request = RecallRequest { owner, answered };
-            match self.client.await_recall(shard, request).await {
-                Ok(None) => {}
-                Ok(Some(recall)) => {
-                    self.recalls.received.fetch_add(1, Ordering::AcqRel);
-                    if !planted(MountBug::RecallAnsweredEarly) {
-                        self.read_kernel_queue().await;
-                    }
-                    self.gates.all_pending().await;
-                    self.delegations.answer_recall(shard, &recall).await;
-                    self.recalls.answered.fetch_add(1, Ordering::AcqRel);
-                    answered = Some(recall.id);
-                }
-                Err(error) => {
-                    tracing::debug!(%shard, %error, "cannot wait for recalls");
-                    sleep(RETRY_PAUSE).await;
-                }
-            }
         }
     }
 }

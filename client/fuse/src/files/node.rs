@@ -5,36 +5,31 @@
 //! a generation that another host has replaced. Programs see the same inode number in both.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use eggs_client::{FileReader, SavedDraft};
-use eggs_open_file::OpenFile;
+use eggs_client::{CommitTurn, FileReader, SavedDraft};
+use eggs_open_file::{KernelPages, OpenAttributes, OpenFile};
 use eggs_proto::cdc::EntryName;
-use eggs_proto::{Attributes, ContentStamp, FileTime, InodeId, QuotaCharge};
+use eggs_proto::{Attributes, ContentStamp, InodeId, Name, QuotaCharge};
 use fuser::INodeNo;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
 
-use crate::bugs::{MountBug, planted};
+use super::content::FileContent;
+use super::drafts::KeptDraft;
+use super::follow::FileWatch;
+use super::pages::NodePages;
+use super::quota_claims::QuotaClaim;
 use crate::delegations::{DelegatedFile, HeldDelegation};
-use crate::files::content::FileContent;
-use crate::files::drafts::KeptDraft;
-use crate::files::publish_barrier::ClosedGate;
-use crate::files::quota_claims::QuotaClaim;
 use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
 use crate::kernel::xattrs::Xattrs;
-use crate::ops::FileWatch;
-use crate::takeover::{Ledger, LedgerKey, LedgerRecord, NodeRecord};
+use crate::ledger::{Ledger, LedgerKey, LedgerRecord, NodeRecord, StoredContent, WritersEnding};
+use crate::tables::publish_barrier::ClosedGate;
 
-/// How long a request waits for the cluster on behalf of another one; a little more than the
-/// client's own bound.
-pub(crate) const WAIT_MAX: Duration = Duration::from_secs(35);
-
-/// A writer that has seen the time of its last change keeps it, if it stores within this time.
-const SEEN_TIME_MAX: Duration = Duration::from_secs(1);
+/// The attributes of an open file. Requests use them without locking the file.
+pub(crate) type SharedAttributes = Arc<Mutex<OpenAttributes>>;
 
 pub(crate) struct FileNode {
     /// The number by which the kernel knows it.
@@ -43,12 +38,11 @@ pub(crate) struct FileNode {
     pub(crate) view: Mutex<NodeView>,
     /// The mutex is fair, so requests act on the file in the order of their arrival.
     state: Arc<tokio::sync::Mutex<Option<FileState>>>,
-    /// Set while an append has held the mutex for longer than [`WAIT_MAX`].
+    /// Set while an append holds the mutex, and its request has timed out.
     pub(crate) is_stalled: tokio::sync::watch::Sender<bool>,
-    /// Held while the kernel drops outdated pages.
-    pub(crate) dropping_pages: tokio::sync::Mutex<()>,
+    pub(crate) pages: NodePages,
     /// Held while the mount looks whether other hosts have changed the file.
-    pub(crate) watch: Arc<tokio::sync::Mutex<FileWatch>>,
+    pub(super) watch: Arc<tokio::sync::Mutex<FileWatch>>,
     /// Off once the file is closed: another node may have its number then.
     ledger: Mutex<Ledger>,
 }
@@ -57,32 +51,21 @@ pub(crate) struct FileNode {
 #[derive(Clone, Default)]
 pub(crate) struct NodeView {
     /// `None` until the first open has loaded the file.
-    pub(crate) attributes: Option<Attributes>,
+    attributes: Option<SharedAttributes>,
     /// The content, if it is just what the cluster shows.
     pub(crate) stored: Option<Arc<FileReader>>,
     /// The directory in which the file had a name last.
     pub(crate) dir: Option<InodeId>,
     /// See [`FileState::opened`].
     pub(crate) opened: Duration,
-    /// See [`OpenFile::is_shown`].
-    pub(crate) is_shown: bool,
     /// See [`OpenFile::following_base`].
     pub(crate) following: Option<ContentStamp>,
     /// The stored content, while appended bytes wait behind it.
     pub(crate) appended_to: Option<ContentStamp>,
-    /// The content that the kernel may still have pages of, while it drops them.
-    pub(crate) earlier_base: Option<Arc<FileReader>>,
-    /// The last change of the content by a program.
-    pub(crate) last_change: Option<LastChange>,
+    /// Whether there are changes to store.
+    pub(crate) is_unsaved: bool,
+    /// The number of handles that may write.
     pub(crate) writers: u32,
-    /// The number of handles that read through the kernel's page cache.
-    pub(crate) readers: u32,
-    /// Whether the kernel has filled pages since the last write.
-    pub(crate) was_read: bool,
-    /// Whether the kernel may have pages of other content.
-    pub(crate) is_outdated: bool,
-    /// Whether a crashed daemon may have left pages. Each open drops them, until the first read.
-    pub(crate) has_foreign_pages: bool,
     /// The delegation that a new file relies on.
     pub(crate) delegation: Option<Arc<HeldDelegation>>,
     /// Whether the file is closed, and waits for a batch of that delegation.
@@ -93,49 +76,33 @@ pub(crate) struct NodeView {
     pub(crate) wanted: CancellationToken,
 }
 
-/// The last change of a file by a program.
-#[derive(Clone, Copy)]
-pub(crate) struct LastChange {
-    pub(crate) thread: u32,
-    at: Instant,
-    /// Whether that thread has asked for the attributes since.
-    pub(crate) is_seen: bool,
-}
-
-/// All that the mount knows about an open file. The next daemon gets its plain data.
-#[derive(Serialize, Deserialize)]
+/// All that the mount knows about an open file.
 pub(crate) struct FileState {
     pub(crate) core: OpenFile,
-    #[serde(skip)]
     pub(crate) content: FileContent,
-    /// As programs see them. The inode is that of the file in the cluster.
-    pub(crate) attributes: Attributes,
+    pub(crate) attributes: SharedAttributes,
     /// Its name; for a nameless file only the directory counts.
     pub(crate) place: EntryName,
-    #[serde(skip)]
     pub(crate) draft: Option<KeptDraft>,
-    /// The time that a program has set for content that other hosts do not see yet.
-    pub(crate) mtime: Option<FileTime>,
+    /// The turn to commit, while steps or a split append need it.
+    pub(super) turn: Option<CommitTurn>,
+    /// Why the last store has failed, if one has.
+    pub(crate) last_failure: Option<Errno>,
+    /// The bytes that were stored within their `write` since then.
+    pub(super) written_through: u64,
     /// Since when it is open, as a time since the boot.
     pub(crate) opened: Duration,
-    /// Whether the base has got bytes of another host since the view was last updated.
-    pub(crate) outdates_pages: bool,
-    /// Whether the kernel has written pages of a mapping back.
-    pub(crate) is_mapped: bool,
     /// The size with which the quotas of the cluster count the file, in bytes.
     pub(crate) counted_bytes: u64,
     /// What the file adds to that.
-    #[serde(skip)]
     pub(crate) claim: QuotaClaim,
     /// The extended attributes of a new file, until it is first stored.
     pub(crate) xattrs: Xattrs,
     /// Whether a new file has reserved its own name.
     pub(crate) is_exclusive: bool,
-    /// The cookie of the transient file that has reserved the name, for the next daemon.
-    #[serde(skip)]
+    /// The cookie of the transient file that has reserved a name, for the next daemon.
     pub(crate) reservation: Option<eggs_proto::Cookie>,
     /// Set while a new file relies on the delegation of its directory.
-    #[serde(skip)]
     pub(crate) delegated: Option<DelegatedFile>,
     /// The thread that has created or truncated it; 0 if the mount cannot see it.
     pub(crate) began_by: u32,
@@ -144,7 +111,6 @@ pub(crate) struct FileState {
     /// Whether a retention lock forbids a change of its content, once it has any.
     pub(crate) is_retention_locked: bool,
     /// Keeps later requests waiting while the last close is carried out.
-    #[serde(skip)]
     pub(crate) closing: Option<ClosedGate>,
 }
 
@@ -158,7 +124,7 @@ impl FileNode {
             view: Mutex::default(),
             state: Arc::default(),
             is_stalled: tokio::sync::watch::Sender::new(false),
-            dropping_pages: tokio::sync::Mutex::default(),
+            pages: NodePages::default(),
             watch: Arc::default(),
             ledger: Mutex::new(ledger),
         }
@@ -197,36 +163,14 @@ impl FileNode {
         self.ledger.lock().put(record);
     }
 
-    /// A thread has changed the content now.
-    pub(crate) fn touch(&self, file: &mut FileState, thread: u32) {
-        let now = crate::kernel::attr::now();
-        (file.attributes.mtime, file.attributes.ctime, file.mtime) = (now, now, None);
-        self.view.lock().last_change = Some(LastChange {
-            thread,
-            at: Instant::now(),
-            is_seen: false,
-        });
+    /// `None` until the first open has loaded the file.
+    pub(crate) fn shared_attributes(&self) -> Option<SharedAttributes> {
+        self.view.lock().attributes.clone()
     }
 
-    /// A thread has been told the attributes.
-    pub(crate) fn note_time_seen(&self, thread: u32) {
-        if let Some(last) = &mut self.view.lock().last_change {
-            last.is_seen |= last.thread == thread;
-        }
-    }
-
-    /// The time for the content; `None` for that of the moment at which it appears. git asks for
-    /// the time right before it closes a file, and takes another one for a change.
-    pub(crate) fn chosen_time(&self, file: &FileState) -> Option<FileTime> {
-        let last = self.view.lock().last_change;
-        let is_seen = last.is_some_and(|it| it.is_seen && it.at.elapsed() < SEEN_TIME_MAX);
-        file.mtime.or(is_seen.then_some(file.attributes.mtime))
-    }
-
-    /// Returns true if a reader may have filled pages since the kernel dropped those of a write.
-    pub(crate) fn may_have_pages(&self) -> bool {
-        let view = self.view.lock();
-        view.readers > 0 || (view.was_read && !planted(MountBug::DepartedReaderIgnored))
+    /// The attributes as programs see them, once the file is loaded.
+    pub(crate) fn attributes(&self) -> Option<Attributes> {
+        self.view.lock().attributes()
     }
 
     pub(crate) fn leave_ledger(&self) {
@@ -235,19 +179,31 @@ impl FileNode {
 
     /// Lets other requests see the state, and the next daemon.
     pub(crate) fn update_view(&self, state: &mut FileState) {
-        state.attributes.size = state.core.size();
-        let record = || LedgerRecord::Node(self.id.0, NodeRecord::of_file(state));
-        self.ledger.lock().put(record);
-        let mut view = self.view.lock();
-        // In one step with the view, so that the kernel drops its pages neither early nor late.
-        view.is_outdated |= std::mem::take(&mut state.outdates_pages);
-        view.attributes = Some(state.attributes);
+        self.update_view_with(state, |_| ());
+    }
+
+    /// The same with an event for the pages. Both happen in one step, so that the kernel drops its
+    /// pages neither early nor late.
+    pub(crate) fn update_view_with(
+        &self,
+        state: &mut FileState,
+        event: impl FnOnce(&mut KernelPages<Arc<FileReader>>),
+    ) {
+        let (mut view, mut pages) = (self.view.lock(), self.pages.lock());
+        event(&mut pages);
+        pages.follow_file(&state.core);
+        state.attributes.lock().follow_file(&state.core);
+        self.ledger
+            .lock()
+            .put(|| LedgerRecord::Node(self.id.0, state.to_record()));
+        view.attributes
+            .get_or_insert_with(|| state.attributes.clone());
         view.delegation = state
             .delegated
             .as_ref()
             .map(|delegated| delegated.delegation.clone());
         (view.dir, view.opened) = (Some(state.place.dir), state.opened);
-        view.is_shown = state.core.is_shown();
+        view.is_unsaved = state.core.unsaved().is_some();
         view.following = state.core.following_base();
         let base = state.content.base.as_ref();
         let appended_to = base.filter(|_| state.core.has_unsaved_appends());
@@ -256,24 +212,37 @@ impl FileNode {
     }
 }
 
+impl NodeView {
+    /// See [`FileNode::attributes`].
+    pub(crate) fn attributes(&self) -> Option<Attributes> {
+        Some(self.attributes.as_ref()?.lock().shown())
+    }
+}
+
+/// A name for a file that has none of its own, or whose name the mount does not know.
+pub(crate) fn placeholder_name(dir: InodeId, file: InodeId) -> FsResult<EntryName> {
+    let name = Name::new(format!(".eggsfs-{:x}", file.get()))?;
+    Ok(EntryName { dir, name })
+}
+
 pub(crate) fn require_loaded(slot: OwnedMutexGuard<Option<FileState>>) -> FsResult<LockedFile> {
     OwnedMutexGuard::try_map(slot, Option::as_mut).map_err(|_| Errno::STALE)
 }
 
 impl FileState {
-    pub(crate) fn new(core: OpenFile, attributes: Attributes, place: EntryName) -> Self {
+    pub(crate) fn new(core: OpenFile, attributes: OpenAttributes, place: EntryName) -> Self {
         Self {
             opened: eggs_client::boot_time(),
-            is_mapped: false,
-            outdates_pages: false,
             counted_bytes: core.base_size(),
             claim: QuotaClaim::default(),
             core,
             content: FileContent::default(),
-            attributes,
+            attributes: Arc::new(Mutex::new(attributes)),
             place,
             draft: None,
-            mtime: None,
+            turn: None,
+            last_failure: None,
+            written_through: 0,
             xattrs: Xattrs::new(),
             is_exclusive: false,
             reservation: None,
@@ -287,9 +256,23 @@ impl FileState {
 
     /// A file whose content the cluster has.
     pub(crate) fn of_stored(base: Arc<FileReader>, known: Attributes, place: EntryName) -> Self {
-        let mut file = Self::new(OpenFile::existing(base.content()), known, place);
+        let mut file = Self::new(
+            OpenFile::existing(base.content()),
+            OpenAttributes::new(known),
+            place,
+        );
         file.content.base = Some(base);
         file
+    }
+
+    /// The attributes as programs see them.
+    pub(crate) fn attributes(&self) -> Attributes {
+        self.attributes.lock().shown()
+    }
+
+    /// The inode of the file in the cluster.
+    pub(crate) fn inode(&self) -> InodeId {
+        self.attributes.lock().inode()
     }
 
     /// The draft, with its present ending.
@@ -315,5 +298,32 @@ impl FileState {
     pub(crate) fn quota_charge(&self, size: u64) -> QuotaCharge {
         let is_counted = !self.core.is_new() && !self.core.is_nameless();
         QuotaCharge::of_file(size.into(), is_counted.then_some(self.counted_bytes.into()))
+    }
+
+    /// What is left of the file after a crash.
+    fn to_record(&self) -> NodeRecord {
+        let core = &self.core;
+        let writers = if !core.differs_from_cluster() {
+            Some(WritersEnding::Continue)
+        } else if core.has_unsaved_appends() && !core.is_replacement() && !core.has_draft() {
+            Some(WritersEnding::Lose) // a read stores them first
+        } else {
+            core.is_empty_here_and_there()
+                .then_some(WritersEnding::Stop)
+        };
+        let Some((writers, base)) = writers.zip(self.content.base.as_ref()) else {
+            return match self.reservation {
+                Some(cookie) if core.is_new() && self.draft.is_none() => {
+                    NodeRecord::Reserved(self.inode(), cookie)
+                }
+                Some(_) | None => NodeRecord::Unsaved(self.inode(), self.saved_draft()),
+            };
+        };
+        let content = StoredContent {
+            attributes: self.attributes(),
+            place: self.place.clone(),
+            base: (base.inode(), base.content()),
+        };
+        NodeRecord::Stored(content, writers)
     }
 }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::bugs::{MountBug, planted};
-use crate::file_system::FileSystem;
+use crate::files::OpenFiles;
 use crate::kernel::errno::{Errno, FsResult};
 
 /// The totals of a quota follow a change within this time.
@@ -67,7 +67,7 @@ pub(crate) struct QuotaClaim {
     charges: BTreeMap<InodeId, QuotaCharge>,
 }
 
-impl FileSystem {
+impl OpenFiles {
     /// Raises the claim of a file in `dir`. Fails with `EDQUOT` if a quota has no room for it.
     pub(crate) async fn raise_claim(
         &self,
@@ -77,7 +77,7 @@ impl FileSystem {
     ) -> FsResult<()> {
         let (began, mut has_refreshed) = (Instant::now(), false);
         while !wanted.is_empty() && !planted(MountBug::QuotaIgnored) {
-            let quotas = self.client.recent_quotas(dir).await;
+            let quotas = self.mount.client.recent_quotas(dir).await;
             // Other writers must not delay this one for ever.
             let may_wait = began.elapsed() < TOTALS_LAG + CHECK_PAUSE;
             match self.claims.try_claim(&quotas, claim, wanted, may_wait) {
@@ -85,7 +85,12 @@ impl FileSystem {
                 Ok(false) => sleep(CHECK_PAUSE).await,
                 // An operator may just have raised the limit.
                 Err(_) if !std::mem::replace(&mut has_refreshed, true) => {
-                    let _is_cached = self.client.with_timeout(TOTALS_TIMEOUT).quotas(dir).await;
+                    let _is_cached = self
+                        .mount
+                        .client
+                        .with_timeout(TOTALS_TIMEOUT)
+                        .quotas(dir)
+                        .await;
                 }
                 Err(errno) => return Err(errno),
             }
@@ -93,9 +98,9 @@ impl FileSystem {
         Ok(())
     }
 
-    /// A program has removed this much from a directory.
+    /// A program has removed at most this much from a directory.
     pub(crate) async fn note_freed(&self, dir: InodeId, freed: QuotaCharge) {
-        for QuotaUse { quota, .. } in self.client.recent_quotas(dir).await {
+        for QuotaUse { quota, .. } in self.mount.client.recent_quotas(dir).await {
             let mut all = self.claims.0.lock();
             all.entry(quota.dir).or_default().freed.add_charge(freed);
         }

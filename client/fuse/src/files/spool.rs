@@ -37,7 +37,7 @@ impl SpoolFile {
     }
 }
 
-async fn run_blocking<T: Send + 'static>(
+pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> FsResult<T> {
     let ended = tokio::task::spawn_blocking(work).await;

@@ -14,7 +14,7 @@ use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::file_system::FileSystem;
+use crate::context::MountContext;
 use crate::kernel::attr::to_node;
 
 /// The number of files that the mount prefetches for a walk.
@@ -30,8 +30,8 @@ const DIRECTORIES_MAX: usize = eggs_proto::LEASES_MAX;
 type FetchedBytes = Shared<BoxFuture<'static, Option<Bytes>>>;
 
 /// The walks of all programs on a mount.
-#[derive(Default)]
 pub(crate) struct WalkAhead {
+    mount: Arc<MountContext>,
     files: Mutex<VecDeque<ExpectedFile>>,
     /// The directories with subdirectories that were listed last.
     listed: Mutex<VecDeque<InodeId>>,
@@ -44,7 +44,16 @@ struct ExpectedFile {
     bytes: Option<FetchedBytes>,
 }
 
-impl FileSystem {
+impl WalkAhead {
+    pub(crate) fn new(mount: Arc<MountContext>) -> Self {
+        let (files, listed) = Default::default();
+        Self {
+            mount,
+            files,
+            listed,
+        }
+    }
+
     /// Lists the subdirectories of a directory together, if a program has come from a listing of
     /// its parent, as `find` does. The kernel then gets their attributes with their names.
     pub(crate) async fn lease_subdirectories(&self, dir: InodeId, entries: &[ListEntry]) {
@@ -52,15 +61,15 @@ impl FileSystem {
         let below = entries.iter().map(|it| it.dentry.inode);
         let below = below.filter(|it| it.is_directory() && it.shard() == dir.shard());
         let below = Vec::from_iter(below.take(DIRECTORIES_MAX));
-        let parent = self.last_dir(to_node(dir));
+        let parent = self.mount.last_dir(to_node(dir));
         let is_walking = !below.is_empty() && {
-            let mut listed = self.walks.listed.lock();
+            let mut listed = self.listed.lock();
             listed.truncate(DIRECTORIES_MAX);
             listed.push_front(dir);
             parent.is_some_and(|parent| listed.contains(&parent))
         };
         if is_walking {
-            self.client.lease_ahead(&below).await;
+            self.mount.client.lease_ahead(&below).await;
         }
     }
 
@@ -76,14 +85,14 @@ impl FileSystem {
     }
 
     fn record_read(&self, reader: &FileReader, offset: u64) -> Option<FetchedBytes> {
-        let mut expected = self.walks.files.lock();
+        let mut expected = self.files.lock();
         let own = expected.iter().find(|it| it.is_same_content(reader));
         let (is_in_order, bytes) = (own.is_some(), own.and_then(|it| it.bytes.clone()));
         if offset > 0 {
             return bytes;
         }
         let count = if is_in_order { AHEAD } else { 1 };
-        for next in self.client.following_files(reader.inode(), count) {
+        for next in self.mount.client.following_files(reader.inode(), count) {
             let known = expected.iter().position(|it| it.is_same_content(&next));
             let mut bytes = known.and_then(|at| expected.remove(at)?.bytes);
             if bytes.is_none() && is_in_order && next.size() <= FILE_BYTES_MAX {

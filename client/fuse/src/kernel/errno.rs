@@ -4,7 +4,7 @@ use std::fmt;
 
 use eggs_client::{BadName, ClientError, Refusal};
 
-use crate::mount::metrics;
+use crate::metrics;
 
 /// An errno value of Linux. The reasons behind it are logged where they are known.
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]

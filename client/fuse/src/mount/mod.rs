@@ -1,8 +1,10 @@
 //! Putting the file system into the directory tree and taking it out again.
 
 pub mod cache_metrics;
-pub mod metrics;
-pub(crate) mod point;
+mod descriptor_store;
+pub(crate) mod earlier_mount;
+mod point;
+mod replay;
 
 use std::io;
 use std::os::fd::AsFd;
@@ -18,15 +20,15 @@ use tokio::sync::oneshot;
 use tokio_util::task::TaskTracker;
 use xxhash_rust::xxh64::xxh64;
 
+use self::descriptor_store::DescriptorStore;
+use self::replay::{UnansweredRequests, serve_device};
 use crate::adapter::{FuseAdapter, KernelHandshake};
 use crate::file_system::FileSystem;
 use crate::kernel::device::{DEVICE, FuseDevice, open_device};
 use crate::kernel::link::KernelLink;
+use crate::ledger::{KernelOffer, LedgerRecord, MountHeader};
 use crate::mount::point::{mounted_at, prepare_mount_point, raise_read_ahead, remove_mount};
-use crate::takeover::{
-    DescriptorStore, KernelOffer, LedgerRecord, MountHeader, StateFile, UnansweredRequests,
-    serve_device,
-};
+use crate::takeover::StateFile;
 
 pub struct MountPlan {
     /// An absolute path without a trailing slash.
@@ -38,7 +40,7 @@ pub struct MountPlan {
 }
 
 impl MountPlan {
-    pub(crate) fn terms(&self) -> u64 {
+    fn terms(&self) -> u64 {
         let point = self.point.as_os_str().as_bytes();
         xxh64(&[point, b"\0", self.options.as_bytes()].concat(), 0)
     }
@@ -49,12 +51,17 @@ pub struct Mount {
     fs: Arc<FileSystem>,
     point: PathBuf,
     /// `major:minor`, which tells it from a later mount at the same place.
-    pub(crate) device: String,
+    device: String,
     ended: oneshot::Receiver<io::Result<()>>,
     tasks: TaskTracker,
-    pub(crate) store: DescriptorStore,
+    store: DescriptorStore,
     /// `None` if no daemon can take over.
-    pub(crate) state_file: Option<StateFile>,
+    state_file: Option<StateFile>,
+}
+
+/// Returns true if a supervisor can keep a mount for the next daemon.
+pub fn has_supervisor() -> bool {
+    DescriptorStore::exists()
 }
 
 /// Mounts. A dead mount of an earlier process at the same place is removed first.
@@ -89,16 +96,19 @@ async fn start_session(fs: Arc<FileSystem>, plan: &MountPlan) -> anyhow::Result<
     let header = MountHeader {
         offer,
         generation: 0,
-        lock_client: fs.locks.client,
+        lock_client: fs.files.lock_client(),
         root: fs.root,
         terms: plan.terms(),
         device: mount.device.clone(),
     };
-    fs.ledger.put(|| LedgerRecord::Header(header));
-    let state_file = (fs.ledger.header()).map(|_| StateFile::create(&fs.settings.spool_dir));
+    fs.mount.ledger.put(|| LedgerRecord::Header(header));
+    let state_file =
+        (fs.mount.ledger.header()).map(|_| StateFile::create(&fs.mount.settings.spool_dir));
     mount.state_file = state_file.transpose()?;
     let state_file = mount.state_file.as_ref();
-    let kept = mount.store.keep_mount(&device, &fs.ledger, state_file);
+    let kept = mount
+        .store
+        .keep_mount(&device, &fs.mount.ledger, state_file);
     kept.context(DescriptorStore::UNUSABLE)?;
     std::mem::forget(session);
     Ok(mount)
@@ -122,7 +132,7 @@ fn mount_config(fs: &FileSystem, plan: &MountPlan) -> Config {
 
 impl Mount {
     /// Begins to answer the requests of a device.
-    pub(crate) fn serve(
+    fn serve(
         fs: Arc<FileSystem>,
         plan: &MountPlan,
         device: &FuseDevice,
@@ -156,7 +166,7 @@ impl Mount {
         };
         // The thread that reads requests can end only before any file is handed over.
         let handed = tokio::select! {
-            handed = self.fs.hand_over(&self.tasks, state_file) => handed,
+            handed = self.fs.takeover.hand_over(&self.tasks, state_file) => handed,
             Ok(Ok(())) = &mut self.ended => return false,
         };
         if let Err(reason) = handed {
@@ -179,18 +189,20 @@ impl Mount {
     pub async fn finish(mut self, timeout: Duration) {
         self.tasks.close();
         let _ = tokio::time::timeout(timeout, self.tasks.wait()).await;
-        let stored = tokio::time::timeout(timeout, self.fs.store_open_files()).await;
+        let stored = tokio::time::timeout(timeout, self.fs.files.store_all()).await;
         if stored.is_err() {
             tracing::warn!("the cluster does not answer: unsynced writes to open files are lost");
         }
+        let _is_logged = tokio::time::timeout(timeout, self.fs.files.wait_until_kept()).await;
         self.store.remove(|_| true);
-        let _ = tokio::time::timeout(timeout, self.fs.unlock_all()).await;
+        let _ = tokio::time::timeout(timeout, self.fs.locks.unlock_all()).await;
     }
 
     /// Unmounts, lazily if it is in use, and waits at most `timeout` for requests under way.
     pub async fn unmount(mut self, timeout: Duration) {
         // Files that were closed before are being shown after this.
-        let _ = tokio::time::timeout(Duration::from_secs(1), self.fs.read_kernel_queue()).await;
+        let _ =
+            tokio::time::timeout(Duration::from_secs(1), self.fs.mount.kernel.read_queue()).await;
         self.tasks.close();
         let _ = tokio::time::timeout(timeout, self.tasks.wait()).await;
         let is_other = |found: String| !self.device.is_empty() && found != self.device;

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use eggs_proto::{
-    AclKind, AttributeChange, InodeId, InodeKind, NewAttributes, NewTime, Ownership, Xattr,
+    AclKind, AttributeChange, Attributes, InodeId, InodeKind, NewAttributes, Ownership, Xattr,
 };
 use fuser::INodeNo;
 
 use super::write::NewSize;
 use crate::file_system::FileSystem;
-use crate::files::node::FileState;
-use crate::kernel::attr::{SeenAttributes, mtime_change, now, to_inode, to_node};
+use crate::kernel::attr::{SeenAttributes, to_inode, to_node};
 use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
 
@@ -36,6 +35,14 @@ pub(super) struct PlannedInode {
 
 impl FileSystem {
     /// The kernel has just checked the directory, so its last attributes are current.
+    pub(super) async fn checked_directory(&self, dir: InodeId) -> FsResult<Attributes> {
+        let known = self.mount.names.lock().last_attributes(to_node(dir));
+        match known {
+            Some(known) => Ok(known),
+            None => self.stat_inode(dir).await,
+        }
+    }
+
     pub(super) async fn plan_inode(
         &self,
         who: Caller,
@@ -44,13 +51,9 @@ impl FileSystem {
         mode: u32,
     ) -> FsResult<PlannedInode> {
         self.check_changeable(dir)?;
-        let known = self.names.lock().last_attributes(to_node(dir));
-        let dir = match known {
-            Some(known) => known,
-            None => self.stat_inode(dir).await?,
-        };
-        let dir =
-            Ownership::from(&dir).with_acl(&self.client.fetch_acl(&dir, AclKind::Default).await?.0);
+        let dir = self.checked_directory(dir).await?;
+        let dir = Ownership::from(&dir)
+            .with_acl(&self.mount.client.fetch_acl(&dir, AclKind::Default).await?.0);
         let requested = NewAttributes {
             mode: if kind == InodeKind::Symlink {
                 mode
@@ -86,7 +89,7 @@ impl FileSystem {
         self.check_node_changeable(id)?;
         match (change.size, change.handle) {
             (Some(size), Some(handle)) => {
-                let node = &self.node_to_change(handle).await?;
+                let node = &self.files.node_to_change(handle).await?;
                 let new = NewSize::Exactly { handle, size };
                 drop(self.resize(who, node, node.lock().await?, new).await?);
             }
@@ -97,12 +100,12 @@ impl FileSystem {
         if change.attributes == AttributeChange::default() {
             return self.getattr(id).await;
         }
-        if let Some(node) = self.files.get(id)
-            && let Ok(mut file) = node.lock().await
+        if let Some(node) = self.files.nodes.get(id)
+            && self
+                .files
+                .set_attributes(who, &node, change.attributes)
+                .await?
         {
-            self.change_open_file(&mut file, change.attributes).await?;
-            node.update_view(&mut file);
-            drop(file);
             return self.getattr(id).await;
         }
         let inode = to_inode(id)?;
@@ -116,12 +119,16 @@ impl FileSystem {
         {
             return self.getattr(id).await;
         }
-        let changed = self.client.set_attributes(inode, change.attributes).await?;
-        let seen = match id == to_node(inode) && self.files.get(id).is_none() {
+        let changed = self
+            .mount
+            .client
+            .set_attributes(inode, change.attributes)
+            .await?;
+        let seen = match id == to_node(inode) && self.files.nodes.get(id).is_none() {
             true => SeenAttributes::closed(changed),
             false => SeenAttributes::open(id, changed),
         };
-        self.names.lock().note_attributes(&seen);
+        self.mount.names.lock().note_attributes(&seen);
         Ok(seen)
     }
 
@@ -132,7 +139,7 @@ impl FileSystem {
         }
         let handle = self.open(who, id, libc::O_WRONLY).await?.handle;
         let truncated = async {
-            let node = &self.handles.file(handle)?.node.clone();
+            let node = &self.files.handles.file(handle)?.node.clone();
             let new = NewSize::Exactly { handle, size };
             let mut file = self.resize(who, node, node.lock().await?, new).await?;
             if file.core.has_one_writer() {
@@ -140,34 +147,10 @@ impl FileSystem {
             } else {
                 file.core.make_durable();
             }
-            self.settle_file(node, file).await.map(drop)
+            self.files.settle_file(node, file).await.map(drop)
         };
         let truncated = truncated.await;
         self.release(handle).await;
         truncated
-    }
-
-    /// The time of unsaved content is stored with it, and that of a draft is shown with it.
-    pub(super) async fn change_open_file(
-        &self,
-        file: &mut FileState,
-        change: AttributeChange,
-    ) -> FsResult<()> {
-        let (after, mut rest) = (file.attributes.with_change(change, now()), change);
-        if let Some(time) = change.mtime.filter(|_| file.core.differs_from_cluster()) {
-            file.mtime = (time != NewTime::Now).then_some(after.mtime);
-        }
-        if file.core.unsaved().is_some() {
-            rest.mtime = None;
-        } else if let Some(draft) = file.draft.as_ref().filter(|_| !file.core.is_new())
-            && let Some(time) = rest.mtime.take().map(mtime_change)
-        {
-            self.client.set_attributes(draft.saved.file, time).await?;
-        }
-        if rest != AttributeChange::default() && !file.keeps_attributes() {
-            self.client.set_attributes(after.inode, rest).await?;
-        }
-        file.attributes = after;
-        Ok(())
     }
 }

@@ -11,12 +11,12 @@ use crate::kernel::errno::{Errno, FsResult};
 
 impl FileSystem {
     pub(crate) async fn stat_inode(&self, inode: InodeId) -> FsResult<Attributes> {
-        Ok(self.client.stat(inode).await?)
+        Ok(self.mount.client.stat(inode).await?)
     }
 
     /// What the cluster has under a name.
     pub(crate) async fn stat_name(&self, place: &EntryName) -> FsResult<Attributes> {
-        let dentry = self.client.lookup(place.dir, &place.name).await?;
+        let dentry = self.mount.client.lookup(place.dir, &place.name).await?;
         match dentry.attributes {
             Some(attributes) => Ok(attributes),
             None => self.stat_inode(dentry.inode).await,
@@ -35,18 +35,18 @@ impl FileSystem {
     /// The same for a node, which must also have kept its content through a crash.
     pub(crate) fn check_node_changeable(&self, id: INodeNo) -> FsResult<()> {
         self.check_changeable(to_inode(id)?)?;
-        self.refuse_lost(id)
+        self.files.refuse_lost(id)
     }
 
     /// The bytes and the inodes of a directory, or of the directory of a file, for `statfs`.
     pub(crate) async fn free_space(&self, id: INodeNo) -> FsResult<[SpaceFigures; 2]> {
         let dir = Some(to_inode(id)?).filter(|inode| inode.is_directory());
-        let dir = dir.or(self.last_dir(id)).unwrap_or(self.root);
-        let mut quotas = match self.client.quotas(dir).await {
+        let dir = dir.or(self.mount.last_dir(id)).unwrap_or(self.root);
+        let mut quotas = match self.mount.client.quotas(dir).await {
             Err(ClientError::Refused(_)) => Vec::new(), // an identity may not search the directory
             quotas => quotas?,
         };
-        self.claims.add_open_files(&mut quotas);
+        self.files.claims.add_open_files(&mut quotas);
         let tightest = |free: fn(&QuotaUse) -> Option<u64>| {
             let limited = quotas.iter().filter_map(|it| Some((it, free(it)?)));
             limited.min_by_key(|(_, free)| *free)
@@ -56,7 +56,7 @@ impl FileSystem {
             let total = quota.quota.limits.bytes_max.unwrap_or(u64::MAX);
             (SpaceFigures { total, free }, used_files(quota))
         } else {
-            let all = self.client.statistics().await?;
+            let all = self.mount.client.statistics().await?;
             let free = all.classes.iter().map(|it| it.available_bytes).sum();
             // Not the size of the disks, which others may fill and of which a part is kept free.
             let total = free + all.classes.iter().map(|it| it.used_bytes).sum::<u64>();

@@ -4,29 +4,24 @@
 
 use std::sync::Arc;
 
-use eggs_client::{FileWriter, RenameEntry};
-use eggs_proto::shard::{DelegatedAction, LastContent, NewContent};
-use eggs_proto::{AttributeChange, NewAttributes, NewTime, QuotaCharge};
-
+use eggs_client::RenameEntry;
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{FinishedFile, Replace};
-use eggs_proto::{ContentStamp, InodeId};
+use eggs_proto::shard::{DelegatedAction, Replace};
+use eggs_proto::{AttributeChange, InodeId, NewAttributes, NewTime, QuotaCharge};
 
-use crate::delegations::{
-    DELEGATED_FILE_BYTES_MAX, DELEGATED_OPEN_MAX, DelegatedFile, DelegationScope, DelegationUse,
-};
+use crate::delegations::{DELEGATED_OPEN_MAX, DelegationScope, DelegationUse};
 use crate::file_system::FileSystem;
-use crate::files::node::{FileNode, FileState};
+use crate::files::node::FileNode;
 use crate::files::quota_claims::QuotaClaim;
 use crate::kernel::attr::to_node;
-use crate::kernel::errno::{Errno, FsResult};
-use crate::kernel::xattrs::copy_xattrs;
+use crate::kernel::errno::Errno;
 
 impl FileSystem {
     /// Acquires the directory of a name that is free.
     pub(super) async fn acquire_name(self: &Arc<Self>, place: &EntryName) -> Option<DelegationUse> {
-        (self.files.new_count(place.dir) < DELEGATED_OPEN_MAX).then_some(())?;
+        (self.files.nodes.new_count(place.dir) < DELEGATED_OPEN_MAX).then_some(())?;
         let used = self
+            .delegations
             .acquire_directory(place.dir, DelegationScope::Directory)
             .await?;
         self.plain_name(place).await?.is_none().then_some(used)
@@ -35,16 +30,18 @@ impl FileSystem {
     /// Removes a file in memory. Returns `None` if the cluster has to.
     pub(super) async fn unlink_delegated(self: &Arc<Self>, place: &EntryName) -> Option<()> {
         let used = self
+            .delegations
             .acquire_directory(place.dir, DelegationScope::Directory)
             .await?;
         self.plain_name(place).await??;
         let name = place.name.clone();
-        self.queue_change(
-            &used.delegation,
-            place.dir,
-            DelegatedAction::Unlink { name },
-        )
-        .map(drop)
+        self.delegations
+            .queue_change(
+                &used.delegation,
+                place.dir,
+                DelegatedAction::Unlink { name },
+            )
+            .map(drop)
     }
 
     /// Makes a directory in memory. Returns `None` if the cluster has to.
@@ -53,9 +50,17 @@ impl FileSystem {
         place: &EntryName,
         attributes: NewAttributes,
     ) -> Option<InodeId> {
-        let reserved = self.client.reserve_subdirectory(place.dir).await.ok()??;
+        let reserved = self
+            .mount
+            .client
+            .reserve_subdirectory(place.dir)
+            .await
+            .ok()??;
         let (mut claim, charge) = (QuotaClaim::default(), QuotaCharge::of_file(0, None));
-        self.raise_claim(place.dir, &mut claim, charge).await.ok()?;
+        self.files
+            .raise_claim(place.dir, &mut claim, charge)
+            .await
+            .ok()?;
         let used = self
             .acquire_name(place)
             .await
@@ -65,7 +70,8 @@ impl FileSystem {
             reserved,
             attributes,
         };
-        self.queue_change(&used.delegation, place.dir, action)?;
+        self.delegations
+            .queue_change(&used.delegation, place.dir, action)?;
         Some(reserved.file.to_subdirectory())
     }
 
@@ -82,6 +88,7 @@ impl FileSystem {
         };
         (is_removable() && inode.shard() == place.dir.shard()).then_some(())?;
         let used = self
+            .delegations
             .acquire_directory(place.dir, DelegationScope::Subtree)
             .await?;
         let found = self.stat_name(place).await.ok()?;
@@ -91,15 +98,16 @@ impl FileSystem {
             view.dir == Some(inode) && view.writers > 0 && !view.is_queued
         };
         let is_empty = (found.inode, found.size) == (inode, 0)
-            && !self.files.all_nodes().iter().any(is_written);
+            && !self.files.nodes.all_nodes().iter().any(is_written);
         (is_empty && is_removable()).then_some(())?;
         let name = place.name.clone();
-        self.queue_change(
-            &used.delegation,
-            place.dir,
-            DelegatedAction::RemoveDirectory { name, inode },
-        )
-        .map(drop)
+        self.delegations
+            .queue_change(
+                &used.delegation,
+                place.dir,
+                DelegatedAction::RemoveDirectory { name, inode },
+            )
+            .map(drop)
     }
 
     /// Changes the attributes of a directory in memory, if the mount has acquired it.
@@ -110,21 +118,23 @@ impl FileSystem {
     ) -> Option<()> {
         self.delegations.acquired(dir)?;
         // A removed directory can still be open, but its delegation has ended.
-        let is_removed = self.names.lock().is_removed(to_node(dir));
-        (!is_removed && self.may_acquire(dir).await.ok()?).then_some(())?;
+        let is_removed = self.mount.names.lock().is_removed(to_node(dir));
+        (!is_removed && self.delegations.may_acquire(dir).await.ok()?).then_some(())?;
         let used = self
+            .delegations
             .acquire_directory(dir, DelegationScope::Directory)
             .await?;
         let now = NewTime::At(crate::kernel::attr::now());
         for time in [&mut change.mtime, &mut change.atime] {
             *time = time.map(|it| if it == NewTime::Now { now } else { it });
         }
-        self.queue_change(
-            &used.delegation,
-            dir,
-            DelegatedAction::SetAttributes(change),
-        )
-        .map(drop)
+        self.delegations
+            .queue_change(
+                &used.delegation,
+                dir,
+                DelegatedAction::SetAttributes(change),
+            )
+            .map(drop)
     }
 
     /// Renames a file within its directory, in memory. Returns `None` if the cluster has to.
@@ -135,6 +145,7 @@ impl FileSystem {
     ) -> Option<()> {
         let (source, target) = (&of.source, &of.target);
         let used = self
+            .delegations
             .acquire_directory(source.dir, DelegationScope::Directory)
             .await?;
         let inode = self.plain_name(source).await??;
@@ -151,7 +162,10 @@ impl FileSystem {
             inode,
         };
         is_certain
-            .then(|| self.queue_change(&used.delegation, of.source.dir, rename))?
+            .then(|| {
+                self.delegations
+                    .queue_change(&used.delegation, of.source.dir, rename)
+            })?
             .map(drop)
     }
 
@@ -167,7 +181,7 @@ impl FileSystem {
             Some(Some(inode)) => self.stat_inode(inode).await.ok()?,
             None => {
                 // A lookup would recall the draft of such a writer.
-                let known = self.names.lock().inode_at(place);
+                let known = self.mount.names.lock().inode_at(place);
                 self.written_nodes(known).is_empty().then_some(())?;
                 match self.stat_name(place).await {
                     Err(Errno::NOENT) => return Some(None),
@@ -181,100 +195,8 @@ impl FileSystem {
 
     /// The attributes of a closed file that waits for its batch.
     pub(super) fn queued_file(&self, inode: InodeId) -> Option<eggs_proto::Attributes> {
-        let node = self.files.get(to_node(inode))?;
+        let node = self.files.nodes.get(to_node(inode))?;
         let view = node.view.lock();
-        view.attributes.filter(|_| view.is_queued)
+        view.attributes().filter(|_| view.is_queued)
     }
-
-    /// From now on a new file is stored and protected as in any other directory.
-    pub(crate) async fn leave_delegation(&self, file: &mut FileState) {
-        if let Some(DelegatedFile { delegation, .. }) = &file.delegated
-            && self
-                .delegations
-                .wait_for(delegation, delegation.flush_now())
-                .await
-                .is_err()
-        {
-            file.core.on_lost_delegation();
-        }
-        file.core.stop_deferring();
-        let owes = file
-            .delegated
-            .take()
-            .is_some_and(|delegated| delegated.owes_reservation);
-        if owes && file.core.is_new() {
-            if let Some(transient) = file.content.transient() {
-                let reserved = transient.reserve_name(&file.place.name).await;
-                file.is_exclusive = reserved.map_err(Errno::from).is_ok();
-            }
-            if !file.is_exclusive {
-                file.core.on_missed_reservation();
-            }
-        }
-    }
-
-    /// Queues a closed file, uploads it, and waits for its batch.
-    pub(crate) async fn publish_delegated(
-        &self,
-        node: &FileNode,
-        file: &mut FileState,
-    ) -> FsResult<ContentStamp> {
-        let delegation = file.delegated.take().ok_or(Errno::IO)?.delegation;
-        let inode = file.attributes.inode;
-        let mut writer = file.content.inode.take().ok_or(Errno::IO)?;
-        let published = async {
-            node.view.lock().is_queued = true;
-            let content = NewContent {
-                file: inode,
-                cookie: writer.cookie().await?,
-                last: LastContent::Inline(Vec::new()),
-            };
-            let action = DelegatedAction::Publish {
-                name: file.place.name.clone(),
-                file: Box::new(FinishedFile {
-                    content,
-                    attributes: NewAttributes::copy_of(&file.attributes),
-                    ctime: file.attributes.ctime,
-                }),
-            };
-            let Some(number) = self.queue_change(&delegation, file.place.dir, action) else {
-                self.note_loss(file.place.dir, 1, Errno::IO);
-                return Err(Errno::IO);
-            };
-            // The queue now has its name, and its place among the other changes.
-            self.files.leave_name(&file.place, node);
-            file.closing = None;
-            self.delegations
-                .wait_for_upload_turn(&delegation, number)
-                .await;
-            delegation.finish_upload(number, upload_file(file, &mut writer).await);
-            self.delegations.wait_for(&delegation, number).await
-        };
-        let published = published.await;
-        node.view.lock().is_queued = false;
-        if let Err(errno) = published {
-            file.content.inode = Some(writer);
-            return Err(errno);
-        }
-        writer.disarm_abort();
-        let content = file.attributes.content();
-        file.content.base = Some(self.client.reader_for(inode, None, content));
-        Ok(content)
-    }
-}
-
-impl FileState {
-    /// A large file is stored when it is closed, so that the queue needs little memory.
-    pub(super) fn defer_only_if_small(&mut self) {
-        let is_unsent = matches!(&self.content.inode, Some(writer) if writer.is_empty());
-        if !is_unsent || self.core.size() > DELEGATED_FILE_BYTES_MAX {
-            self.core.stop_deferring();
-        }
-    }
-}
-
-async fn upload_file(file: &mut FileState, writer: &mut FileWriter) -> FsResult<NewContent> {
-    file.content.upload_all(&file.core, None, writer).await?;
-    copy_xattrs(&file.xattrs, writer).await?;
-    Ok(writer.new_content().await?)
 }

@@ -18,24 +18,36 @@ const LOG_PAUSE: Duration = Duration::from_secs(1);
 const ZIP_END_SIGNATURE: &[u8] = b"PK\x05\x06";
 const ZIP_END_BYTES: u64 = 22;
 const ZIP_COMMENT_BYTES_MAX: u64 = 0xffff;
+/// Formats whose programs overwrite a header with each change, by the offset and the bytes of their
+/// signatures. They open a file for reading if they cannot write it, but a refused `write` may leave
+/// a journal that blocks all readers. See the specification of each format.
+const IN_PLACE_FORMATS: [(usize, &[u8]); 4] = [
+    (0, b"SQLite format 3\0"),
+    (0, &3_007_000_u32.to_ne_bytes()), // the index of SQLite's write-ahead log
+    (0, b"\x89HDF\r\n\x1a\n"),
+    (8, b"DUCK"),
+];
+const SIGNATURE_BYTES_MAX: u64 = 16;
 
 impl FileSystem {
     /// The policy `edit` of a directory, and whether it is below a retention lock. Such a lock lets
     /// only the first commit of a file pass, so new files stay hidden until they are complete.
     pub(super) async fn write_policy(&self, dir: InodeId) -> FsResult<(EditPolicy, bool)> {
         let asked = async {
-            let is_locked = self.client.is_retention_locked(dir).await?;
-            Ok((self.client.policies(dir).await?.edit, is_locked))
+            let is_locked = self.mount.client.is_retention_locked(dir).await?;
+            Ok((self.mount.client.policies(dir).await?.edit, is_locked))
         };
         let (policy, is_locked) = match asked.await {
             Err(ClientError::Refused(Refusal::NotFound)) => (EditPolicy::Append, false),
             answer => answer?,
         };
-        if self.settings.gateway {
+        if self.mount.settings.gateway {
             self.check_exported_write(dir, policy)?;
         }
         Ok(match policy {
-            EditPolicy::On if is_locked && !self.settings.gateway => (EditPolicy::Append, true),
+            EditPolicy::On if is_locked && !self.mount.settings.gateway => {
+                (EditPolicy::Append, true)
+            }
             policy => (policy, is_locked),
         })
     }
@@ -59,12 +71,19 @@ impl FileSystem {
             return Ok(unrestricted);
         }
         match access {
+            Some(_)
+                if !is_settled
+                    && mode == WriteMode::ReadWrite
+                    && is_edited_in_place(file).await? =>
+            {
+                Err(self.refuse_edit(file.place.dir))
+            }
             Some(access) => Ok(access),
             // If Python's `zipfile` cannot open an archive to add a member, it truncates it. So it
             // gets the error in `write`.
             None if mode == WriteMode::ReadWrite && is_zip_archive(file).await? => {
                 Ok(WriteAccess {
-                    mode: WriteMode::WriteOnly,
+                    mode,
                     policy,
                     fixed_bytes: u64::MAX,
                 })
@@ -78,7 +97,7 @@ impl FileSystem {
         let mut logged = self.last_refusal.lock();
         if logged.is_none_or(|at| at.elapsed() >= LOG_PAUSE) {
             *logged = Some(Instant::now());
-            let path = self.path_of(dir);
+            let path = self.mount.path_of(dir);
             let path = if path.is_empty() { "/" } else { &path };
             tracing::warn!(
                 "the policy `edit` has refused a change of a file in {path}: \
@@ -87,6 +106,17 @@ impl FileSystem {
         }
         Errno::ROFS
     }
+}
+
+async fn is_edited_in_place(file: &mut FileState) -> FsResult<bool> {
+    let end = SIGNATURE_BYTES_MAX.min(file.core.size());
+    let start = file.content.read(&file.core, 0..end).await?;
+    let is_at = |(offset, signature): &(usize, &[u8])| {
+        start
+            .get(*offset..)
+            .is_some_and(|rest| rest.starts_with(signature))
+    };
+    Ok(IN_PLACE_FORMATS.iter().any(is_at))
 }
 
 async fn is_zip_archive(file: &mut FileState) -> FsResult<bool> {

@@ -22,9 +22,10 @@ const STORE_PAUSE: Duration = Duration::from_secs(5);
 impl FileSystem {
     /// Refuses a root in which NFS clients cannot write. With version 3, only `close` would fail.
     pub async fn check_exportable(&self) -> anyhow::Result<()> {
-        let is_writable_export = self.settings.gateway && !self.is_read_only();
+        let is_writable_export = self.mount.settings.gateway && !self.is_read_only();
         anyhow::ensure!(
-            !is_writable_export || self.client.policies(self.root).await?.edit == EditPolicy::On,
+            !is_writable_export
+                || self.mount.client.policies(self.root).await?.edit == EditPolicy::On,
             "NFS clients need the policy `edit on` to write: run `eggscli policy set DIR edit on` \
              for the exported directory, or add --read-only"
         );
@@ -48,7 +49,7 @@ impl FileSystem {
     pub(super) fn keep_stranded(self: &Arc<Self>, id: INodeNo) -> FsResult<()> {
         let inode = to_inode(id)?;
         if self.stranded.lock().insert(id) {
-            let node = self.files.acquire_node(id, inode, &self.ledger);
+            let node = self.files.nodes.acquire_node(id, inode, &self.mount.ledger);
             tokio::spawn(self.clone().store_stranded(node, inode));
         }
         Ok(())
@@ -64,11 +65,11 @@ impl FileSystem {
             if matches!(links, Ok(0) | Err(Errno::NOENT)) || !file.core.has_stranded_changes() {
                 // The file is locked, so a release that fails from now on starts another task.
                 self.stranded.lock().remove(&node.id);
-                self.files.release_node(&node);
+                self.files.nodes.release_node(&node);
                 return;
             }
             file.core.make_durable();
-            let _is_logged = self.settle_file(&node, file).await;
+            let _is_logged = self.files.settle_file(&node, file).await;
         }
     }
 }

@@ -10,20 +10,19 @@ use crate::bugs::{MountBug, planted};
 use crate::file_system::FileSystem;
 use crate::files::node::FileNode;
 use crate::kernel::attr::{SeenAttributes, to_inode, to_node};
-use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
 
 impl FileSystem {
     /// The inode of a name. A new file of this mount comes before what other clients see.
     pub async fn lookup(self: &Arc<Self>, place: EntryName) -> FsResult<SeenAttributes> {
-        let known = self.names.lock().inode_at(&place);
+        let known = self.mount.names.lock().inode_at(&place);
         // Each path leads through directories, so those do not wait for the closes in them.
-        self.gates
+        self.mount
+            .gates
             .pending_for(known.filter(|it| !it.is_directory()).as_slice())
             .await;
-        let new = self.files.new_file_at(&place);
-        let new =
-            new.and_then(|new| Some(SeenAttributes::open(new.id, new.view.lock().attributes?)));
+        let new = self.files.nodes.new_file_at(&place);
+        let new = new.and_then(|new| Some(SeenAttributes::open(new.id, new.attributes()?)));
         let seen = match (new, self.delegations.lookup_name(&place).await) {
             (Some(seen), _) => seen,
             (None, Some(None)) => return Err(Errno::NOENT),
@@ -39,7 +38,7 @@ impl FileSystem {
             }
         };
         let seen = self.with_current_pages(seen).await;
-        self.names.lock().record_lookup(place, &seen);
+        self.mount.names.lock().record_lookup(place, &seen);
         Ok(seen)
     }
 
@@ -50,7 +49,7 @@ impl FileSystem {
         current: Attributes,
     ) -> FsResult<SeenAttributes> {
         let mut nodes = match current.inode.kind() {
-            InodeKind::File => self.files.nodes_of(current.inode),
+            InodeKind::File => self.files.nodes.nodes_of(current.inode),
             InodeKind::Directory | InodeKind::Symlink => Vec::new(),
         };
         if nodes.is_empty() {
@@ -58,28 +57,30 @@ impl FileSystem {
         }
         nodes.sort_by_cached_key(|node| node.view.lock().writers == 0);
         for node in nodes {
-            if node.view.lock().attributes.is_none() && node.lock().await.is_err() {
+            if node.attributes().is_none() && node.lock().await.is_err() {
                 continue; // its open has failed
             }
             let view = node.view.lock().clone();
-            let is_current = (view.attributes).is_none_or(|own| self.continues(&own, &current));
+            let is_current = view
+                .attributes()
+                .is_none_or(|own| self.files.continues(&own, &current));
             let is_current = is_current || view.stored.is_none();
             if !is_current && view.writers > 0 {
                 let mut file = node.lock().await?;
                 if !file.core.differs_from_cluster() {
                     file.core.request_refresh();
                 }
-                let attributes = self.settle_file(&node, file).await?.attributes;
+                let attributes = self.files.settle_file(&node, file).await?.attributes();
                 return Ok(SeenAttributes::open(node.id, attributes));
             }
             if is_current {
                 self.store_outrun_appends(&node, &current).await;
-                return self.open_attributes(&node, current).await;
+                return self.files.open_attributes(&node, current).await;
             }
         }
-        let id = match self.settings.gateway {
+        let id = match self.mount.settings.gateway {
             true => to_node(current.inode),
-            false => self.files.unused_node(current.inode),
+            false => self.files.nodes.unused_node(current.inode),
         };
         Ok(SeenAttributes::open(id, current))
     }
@@ -92,7 +93,7 @@ impl FileSystem {
             && !file.core.is_within_append(eggs_client::boot_time())
         {
             file.core.make_durable();
-            let _is_for_the_writer = self.settle_file(node, file).await;
+            let _is_for_the_writer = self.files.settle_file(node, file).await;
         }
     }
 
@@ -102,7 +103,7 @@ impl FileSystem {
             return Err(Errno::STALE); // it is above the mounted directory
         }
         let seen = self.getattr(id).await?;
-        self.names.lock().add_reference(id);
+        self.mount.names.lock().add_reference(id);
         Ok(seen)
     }
 
@@ -110,55 +111,64 @@ impl FileSystem {
     pub(crate) async fn lookup_parent(self: &Arc<Self>, id: INodeNo) -> FsResult<SeenAttributes> {
         let parent = match to_inode(id)? {
             dir if dir == self.root => dir,
-            dir => self.client.directory_info(dir).await?.parent,
+            dir => self.mount.client.directory_info(dir).await?.parent,
         };
         self.lookup_node(to_node(parent)).await
     }
 
-    /// Attributes of a node, for a thread that has asked the kernel.
-    pub async fn getattr_by(
-        self: &Arc<Self>,
-        who: Caller,
-        id: INodeNo,
-    ) -> FsResult<SeenAttributes> {
-        self.refuse_lost(id)?;
-        if let Some(node) = self.files.get(id) {
-            node.note_time_seen(who.pid);
+    /// Attributes of a node, for a program that has asked the kernel.
+    pub async fn stat(self: &Arc<Self>, id: INodeNo) -> FsResult<SeenAttributes> {
+        self.files.refuse_lost(id)?;
+        if let Some(own) = self
+            .files
+            .nodes
+            .get(id)
+            .and_then(|node| node.shared_attributes())
+        {
+            own.lock().on_stat();
         }
         Ok(self.with_current_pages(self.getattr(id).await?).await)
     }
 
     /// Linux takes a larger size first, and drops its pages afterwards. In between, other readers
     /// would get the zeros behind the former end. So the pages go before Linux learns the size.
-    async fn with_current_pages(&self, seen: SeenAttributes) -> SeenAttributes {
-        if let Some(node) = self.files.get(seen.node)
-            && !planted(MountBug::SizeBeforePages)
-        {
-            self.drop_outdated_pages(&node).await;
+    async fn with_current_pages(&self, mut seen: SeenAttributes) -> SeenAttributes {
+        let Some(node) = self.files.nodes.get(seen.node) else {
+            return seen;
+        };
+        if !planted(MountBug::SizeBeforePages) {
+            self.files.drop_outdated_pages(&node).await;
+        }
+        if node.pages.hide_holes() {
+            seen.attributes.physical_bytes = seen.attributes.size;
         }
         seen
     }
 
     pub(crate) async fn getattr(self: &Arc<Self>, id: INodeNo) -> FsResult<SeenAttributes> {
         // An NFS client asks for the attributes in place of each `open`.
-        if self.settings.gateway && self.files.get(id).is_some() {
+        if self.mount.settings.gateway && self.files.nodes.get(id).is_some() {
             return self
                 .choose_node(self.stat_inode(to_inode(id)?).await?)
                 .await;
         }
-        let view = self.files.get(id).map(|open| open.view.lock().clone());
-        let mut seen = match view.map(|view| (view.attributes, view.stored)) {
+        let view = self
+            .files
+            .nodes
+            .get(id)
+            .map(|open| open.view.lock().clone());
+        let mut seen = match view.map(|view| (view.attributes(), view.stored)) {
             Some((Some(own), None)) => SeenAttributes::open(id, own),
             Some(_) | None => {
                 let inode = self.inode_of(id)?;
-                if self.files.get(id).is_none() {
+                if self.files.nodes.get(id).is_none() {
                     self.refuse_moved(id)?;
                 }
                 let created = self.hidden_files(inode);
                 let found = self.stat_inode(inode).await;
                 let current = found.map_err(|errno| self.stale_if_gone(id, errno))?;
-                match self.files.get(id) {
-                    Some(open) => self.open_attributes(&open, current).await?,
+                match self.files.nodes.get(id) {
+                    Some(open) => self.files.open_attributes(&open, current).await?,
                     None if to_node(inode) == id => {
                         SeenAttributes::closed(with_creation(current, created))
                     }
@@ -166,7 +176,7 @@ impl FileSystem {
                 }
             }
         };
-        let mut names = self.names.lock();
+        let mut names = self.mount.names.lock();
         names.note_attributes(&seen);
         // For the cluster an old version still has the file.
         if seen.attributes.links == 1 && names.is_removed(id) {
@@ -178,14 +188,14 @@ impl FileSystem {
     /// The number of files of a directory that only this mount knows, and the time of the latest.
     fn hidden_files(&self, dir: InodeId) -> Option<(u64, FileTime)> {
         Some((
-            self.files.new_count(dir) as u64,
-            self.files.last_creation(dir)?,
+            self.files.nodes.new_count(dir) as u64,
+            self.files.nodes.last_creation(dir)?,
         ))
     }
 
     /// The inode in the cluster that a node refers to.
     pub(crate) fn inode_of(&self, id: INodeNo) -> FsResult<InodeId> {
-        let open = self.files.get(id).and_then(|it| it.view.lock().attributes);
+        let open = self.files.nodes.get(id).and_then(|it| it.attributes());
         open.map_or_else(|| to_inode(id), |open| Ok(open.inode))
     }
 
@@ -193,7 +203,7 @@ impl FileSystem {
     /// `ESTALE` makes the kernel look the name up again.
     pub(super) fn stale_if_gone(&self, id: INodeNo, errno: Errno) -> Errno {
         let is_file = to_inode(id).is_ok_and(|inode| !inode.is_directory());
-        if errno == Errno::NOENT && is_file && self.names.lock().last_place(id).is_some() {
+        if errno == Errno::NOENT && is_file && self.mount.names.lock().last_place(id).is_some() {
             Errno::STALE
         } else {
             errno
@@ -202,7 +212,7 @@ impl FileSystem {
 
     /// The same for a closed node whose own number is that of an old version by now.
     pub(super) fn refuse_moved(&self, id: INodeNo) -> FsResult<()> {
-        let (own, known) = (to_inode(id)?, self.names.lock().last_attributes(id));
+        let (own, known) = (to_inode(id)?, self.mount.names.lock().last_attributes(id));
         if !own.is_directory() && known.is_some_and(|known| known.inode != own) {
             return Err(Errno::STALE);
         }
@@ -212,11 +222,12 @@ impl FileSystem {
     /// The kernel is told of an inode that this mount has just made.
     pub(super) fn record_created(&self, place: &EntryName, made: Attributes) -> SeenAttributes {
         let leased = self
+            .mount
             .client
             .leased_entry(place.dir, &place.name)
             .filter(|it| it.inode == made.inode);
         let seen = SeenAttributes::closed(leased.unwrap_or(made));
-        self.names.lock().record_lookup(place.clone(), &seen);
+        self.mount.names.lock().record_lookup(place.clone(), &seen);
         seen
     }
 }

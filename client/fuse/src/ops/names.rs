@@ -12,10 +12,9 @@ use eggs_proto::shard::Replace;
 use eggs_proto::{InodeId, QuotaCharge};
 use fuser::INodeNo;
 
-use super::open::placeholder_name;
 use crate::file_system::FileSystem;
-use crate::files::node::{FileNode, LockedFile};
-use crate::kernel::attr::{SeenAttributes, created_attributes, to_node};
+use crate::files::node::{FileNode, LockedFile, placeholder_name};
+use crate::kernel::attr::{SeenAttributes, created_attributes};
 use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
 
@@ -34,38 +33,42 @@ impl FileSystem {
             .plan_inode(who, place.dir, eggs_proto::InodeKind::Symlink, mode)
             .await?;
         let inode = self
+            .mount
             .client
             .symlink(place.dir, &place.name, target, new.requested);
         Ok(self.record_created(&place, created_attributes(inode.await?, size, new.exact)))
     }
 
     /// Gives a file one more name.
-    pub(crate) async fn link(
+    pub async fn link(
         self: &Arc<Self>,
         id: INodeNo,
         target: EntryName,
     ) -> FsResult<SeenAttributes> {
         self.check_changeable(target.dir)?;
         self.check_name_free(&target)?;
-        self.refuse_lost(id)?;
-        if let Some(node) = self.files.get(id) {
+        self.files.refuse_lost(id)?;
+        if let Some(node) = self.files.nodes.get(id) {
             let mut file = node.lock().await?;
             if file.core.is_nameless() {
                 return self.link_nameless(&node, file, target).await;
             }
             file.core.make_visible();
-            drop(self.settle_file(&node, file).await?);
+            drop(self.files.settle_file(&node, file).await?);
         }
-        let source = self.names.lock().place_near(id, target.dir).cloned();
-        if source.is_none() && self.settings.gateway {
+        let source = self.mount.names.lock().place_near(id, target.dir).cloned();
+        if source.is_none() && self.mount.settings.gateway {
             return Err(Errno::STALE); // the NFS client looks the name up, and tries again
         }
         let (source, inode) = (source.ok_or(Errno::NOENT)?, self.inode_of(id)?);
 
-        self.client.hard_link(source, target.clone(), inode).await?;
+        self.mount
+            .client
+            .hard_link(source, target.clone(), inode)
+            .await?;
         self.count_links(Some(inode)).await;
         let seen = self.getattr(id).await?;
-        self.names.lock().record_lookup(target, &seen);
+        self.mount.names.lock().record_lookup(target, &seen);
         Ok(seen)
     }
 
@@ -77,44 +80,49 @@ impl FileSystem {
         target: EntryName,
     ) -> FsResult<SeenAttributes> {
         // A draft would take the name from a file that another host has created with `O_EXCL`.
-        let mut claim = self.client.create_content(target.dir, target.dir);
+        let mut claim = self.mount.client.create_content(target.dir, target.dir);
         claim.reserve_name(&target.name).await?;
-        (file.place, file.attributes.links) = (target.clone(), 1);
+        file.place = target.clone();
         file.core.on_link();
-        let seen = SeenAttributes::open(node.id, self.settle_file(node, file).await?.attributes);
-        self.names.lock().record_lookup(target, &seen);
+        let seen = SeenAttributes::open(
+            node.id,
+            self.files.settle_file(node, file).await?.attributes(),
+        );
+        self.mount.names.lock().record_lookup(target, &seen);
         Ok(seen)
     }
 
     /// Removes a file or symlink.
     pub async fn unlink(self: &Arc<Self>, place: EntryName) -> FsResult<()> {
         self.check_changeable(place.dir)?;
-        self.gates.unordered_for(&[place.dir]).await;
+        self.mount.gates.unordered_for(&[place.dir]).await;
         match self.new_file_at(&place).await? {
             Some((node, file)) => self.unlink_new(&node, file).await?,
             None => {
-                let known = self.names.lock().inode_at(&place);
-                self.gates.pending_for(known.as_slice()).await;
-                if !self.may_acquire(place.dir).await?
+                let known = self.mount.names.lock().inode_at(&place);
+                self.mount.gates.pending_for(known.as_slice()).await;
+                if !self.delegations.may_acquire(place.dir).await?
                     || self.unlink_delegated(&place).await.is_none()
                 {
-                    self.client.unlink(place.dir, &place.name, None).await?;
+                    self.mount
+                        .client
+                        .unlink(place.dir, &place.name, None)
+                        .await?;
                     self.count_links(known).await;
                 }
             }
         }
         self.note_removal(&place).await;
-        self.names.lock().record_unlink(&place);
+        self.mount.names.lock().record_unlink(&place);
         Ok(())
     }
 
-    /// The file with this name is gone, so its quotas are about to have more room.
+    /// The file with this name is gone, so its quotas are about to have more room. It may have
+    /// grown since the kernel last asked for its size.
     async fn note_removal(&self, place: &EntryName) {
-        let inode = self.names.lock().inode_at(place);
-        let known = inode.and_then(|it| self.names.lock().last_attributes(to_node(it)));
-        if let Some(file) = known {
-            let freed = QuotaCharge::of_file(file.size.into(), None);
-            self.note_freed(place.dir, freed).await;
+        if self.mount.names.lock().inode_at(place).is_some() {
+            let freed = QuotaCharge::of_file(eggs_proto::FILE_BYTES_MAX.into(), None);
+            self.files.note_freed(place.dir, freed).await;
         }
     }
 
@@ -125,10 +133,17 @@ impl FileSystem {
         }
         self.check_removable(source)?;
         self.check_changeable(target.dir)?;
-        self.gates.pending_for(&[source.dir, target.dir]).await;
-        let may_acquire = source.dir == target.dir && self.may_acquire(source.dir).await?;
+        self.mount
+            .gates
+            .pending_for(&[source.dir, target.dir])
+            .await;
+        let may_acquire =
+            source.dir == target.dir && self.delegations.may_acquire(source.dir).await?;
         if may_acquire && self.rename_delegated(&rename, replace).await.is_some() {
-            self.names.lock().record_rename(source, target.clone());
+            self.mount
+                .names
+                .lock()
+                .record_rename(source, target.clone());
             return Ok(());
         }
 
@@ -142,30 +157,36 @@ impl FileSystem {
         self.hand_to_cluster(target).await;
         // Locking a new file at the target keeps it from taking the name back.
         let replaced = self.new_file_at(target).await?;
-        self.client.rename(rename.clone(), replace).await?;
+        self.mount.client.rename(rename.clone(), replace).await?;
         self.note_removal(target).await;
         if let Some((node, file)) = replaced {
             self.unlink_new(&node, file).await?;
         }
         match replace {
-            Replace::Exchange => self.names.lock().record_exchange(source, target),
-            Replace::Never | Replace::Files => {
-                self.names.lock().record_rename(source, target.clone())
-            }
+            Replace::Exchange => self.mount.names.lock().record_exchange(source, target),
+            Replace::Never | Replace::Files => self
+                .mount
+                .names
+                .lock()
+                .record_rename(source, target.clone()),
         }
         Ok(())
     }
 
     pub(super) fn written_nodes(&self, inode: Option<InodeId>) -> Vec<Arc<FileNode>> {
-        let nodes = inode.into_iter().flat_map(|it| self.files.nodes_of(it));
+        let nodes = inode
+            .into_iter()
+            .flat_map(|it| self.files.nodes.nodes_of(it));
         nodes.filter(|node| node.view.lock().writers > 0).collect()
     }
 
     /// A file with unsaved changes shows its own attributes, so these have to follow its names.
     async fn count_links(&self, inode: Option<InodeId>) {
         for node in self.written_nodes(inode) {
-            if let Ok(mut file) = self.refresh_links(&node).await
-                && file.attributes.links == 0
+            // Not with the file locked: the shard may recall its draft, which waits for a RELEASE.
+            if self.files.refresh_status(&node).await.is_ok()
+                && let Ok(mut file) = node.lock().await
+                && file.attributes().links == 0
             {
                 file.core.on_last_unlink();
                 node.update_view(&mut file);
@@ -173,18 +194,9 @@ impl FileSystem {
         }
     }
 
-    /// Asks before it locks the file: the shard may recall its draft, and that waits for a RELEASE.
-    pub(super) async fn refresh_links(&self, node: &FileNode) -> FsResult<LockedFile> {
-        let links = self.stat_inode(self.inode_of(node.id)?).await?.links;
-        let mut file = node.lock().await?;
-        file.attributes.links = links;
-        node.update_view(&mut file);
-        Ok(file)
-    }
-
     async fn make_visible_at(self: &Arc<Self>, place: &EntryName) -> FsResult<()> {
-        let known = self.names.lock().inode_at(place);
-        let new = self.files.new_file_at(place);
+        let known = self.mount.names.lock().inode_at(place);
+        let new = self.files.nodes.new_file_at(place);
         let new = new.filter(|node| node.view.lock().writers > 0);
         for node in self.written_nodes(known).into_iter().chain(new) {
             let mut file = match node.lock().await {
@@ -192,7 +204,7 @@ impl FileSystem {
                 file => file?,
             };
             file.core.make_visible();
-            drop(self.settle_file(&node, file).await?);
+            drop(self.files.settle_file(&node, file).await?);
         }
         Ok(())
     }
@@ -202,7 +214,7 @@ impl FileSystem {
         &self,
         place: &EntryName,
     ) -> FsResult<Option<(Arc<FileNode>, LockedFile)>> {
-        let Some(node) = self.files.new_file_at(place) else {
+        let Some(node) = self.files.nodes.new_file_at(place) else {
             return Ok(None);
         };
         let file = node.lock().await?;
@@ -214,7 +226,7 @@ impl FileSystem {
         node: &Arc<FileNode>,
         mut file: LockedFile,
     ) -> FsResult<()> {
-        let guard = placeholder_name(file.place.dir, file.attributes.inode)?;
+        let guard = placeholder_name(file.place.dir, file.inode())?;
         let is_exclusive = std::mem::take(&mut file.is_exclusive);
         if let Some(unused) = file.content.inode.take() {
             unused.abort().await?; // frees what it has reserved
@@ -222,18 +234,19 @@ impl FileSystem {
             stream.reserve_name(&guard.name).await?; // it reserves only one name
         }
         file.core.on_unlink();
-        self.settle_file(node, file).await.map(drop)
+        self.files.settle_file(node, file).await.map(drop)
     }
 
     /// Refuses `.snapshots` and all names below it. The kernel has just looked the name up.
     pub(super) fn check_removable(&self, place: &EntryName) -> FsResult<()> {
-        let known = self.names.lock().inode_at(place);
+        let known = self.mount.names.lock().inode_at(place);
         self.check_changeable(known.unwrap_or(place.dir))
     }
 
     /// Refuses names of files that only this mount knows; the cluster refuses all others.
     pub(crate) fn check_name_free(&self, place: &EntryName) -> FsResult<()> {
         self.files
+            .nodes
             .new_file_at(place)
             .map_or(Ok(()), |_| Err(Errno::EXIST))
     }

@@ -1,12 +1,13 @@
 //! Opening and creating files.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use eggs_open_file::{NewFile, OpenFile, WriteAccess, WriteMode};
+use eggs_open_file::{NewFile, OpenAttributes, OpenFile, SetIdRule, WriteAccess, WriteMode};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
-use eggs_proto::{AttributeChange, EditPolicy, InodeId, InodeKind, Name, QuotaCharge};
+use eggs_proto::{
+    AclKind, AttributeChange, DirectoryUse, EditPolicy, InodeId, InodeKind, Ownership, QuotaCharge,
+};
 use fuser::{FopenFlags, INodeNo};
 use futures::future::OptionFuture;
 
@@ -14,16 +15,14 @@ use super::write::NewSize;
 use crate::bugs::{MountBug, planted};
 use crate::delegations::DelegatedFile;
 use crate::file_system::FileSystem;
-use crate::files::node::{FileNode, FileState, LockedFile, require_loaded};
+use crate::files::handles::FileHandle;
+use crate::files::node::{FileNode, FileState, LockedFile, placeholder_name, require_loaded};
 use crate::files::quota_claims::QuotaClaim;
-use crate::kernel::attr::{SeenAttributes, created_attributes, to_inode, to_node};
+use crate::kernel::attr::{SeenAttributes, created_attributes, now, to_inode, to_node};
 use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
-use crate::tables::handles::FileHandle;
-use crate::takeover::HandleStanding;
+use crate::ledger::HandleStanding;
 
-/// A new file that is still open after this time keeps other hosts from removing its directory.
-const GUARD_AFTER: Duration = Duration::from_secs(1);
 /// Each read and write of such a handle asks the mount.
 const UNCACHED: FopenFlags = FopenFlags::FOPEN_DIRECT_IO;
 
@@ -52,12 +51,6 @@ const fn write_mode(flags: i32) -> Option<WriteMode> {
     }
 }
 
-/// A name for a file that has none of its own, or whose name the mount does not know.
-pub(super) fn placeholder_name(dir: InodeId, file: InodeId) -> FsResult<EntryName> {
-    let name = Name::new(format!(".eggsfs-{:x}", file.get()))?;
-    Ok(EntryName { dir, name })
-}
-
 impl FileSystem {
     pub async fn open(
         self: &Arc<Self>,
@@ -68,7 +61,7 @@ impl FileSystem {
         if write_mode(flags).is_some() {
             self.check_changeable(to_inode(id)?)?;
         }
-        self.refuse_lost(id)?;
+        self.files.refuse_lost(id)?;
         let (node, handle) = self.add_handle(id, flags)?;
         let opened = match write_mode(flags) {
             None => self.open_to_read(&node).await,
@@ -82,23 +75,28 @@ impl FileSystem {
     }
 
     fn add_handle(self: &Arc<Self>, id: INodeNo, flags: i32) -> FsResult<(Arc<FileNode>, u64)> {
-        let node = self.files.acquire_node(id, to_inode(id)?, &self.ledger);
-        self.watch_open_files();
+        let node = self
+            .files
+            .nodes
+            .acquire_node(id, to_inode(id)?, &self.mount.ledger);
+        self.files.watch_open_files();
         let mut open = FileHandle::new(node.clone(), eggs_trace::current_uid());
         open.writes = write_mode(flags).is_some();
-        let number = self.handles.next_number();
-        self.handles.put_file(number, open, HandleStanding::Usable);
+        let number = self.files.handles.next_number();
+        self.files
+            .handles
+            .put_file(number, open, HandleStanding::Usable);
         Ok((node, number))
     }
 
     /// Gives a handle the right to write, also for the time after a crash.
     fn add_writer(&self, file: &mut FileState, handle: u64, access: WriteAccess) {
-        if self.settings.gateway {
+        if self.mount.settings.gateway {
             file.core.export();
         }
         file.core.on_open(handle, access);
         let after_crash = HandleStanding::Dormant(access);
-        self.handles.record_standing(handle, after_crash);
+        self.files.handles.record_standing(handle, after_crash);
     }
 
     /// The kernel sends no RELEASE after a failed open.
@@ -118,28 +116,26 @@ impl FileSystem {
         let mut slot = node.lock_slot().await;
         let is_first = slot.is_none();
         if is_first {
-            let (file, client) = (to_inode(node.id)?, &self.client);
+            let (file, client) = (to_inode(node.id)?, &self.mount.client);
             let opened = client.open(file).await.map_err(Errno::from);
             let mut base = opened.map_err(|errno| self.stale_if_gone(node.id, errno))?;
-            let place = self.names.lock().last_place(node.id).cloned();
-            let known = self.names.lock().last_attributes(node.id);
+            let place = self.mount.names.lock().last_place(node.id).cloned();
+            let known = self.mount.names.lock().last_attributes(node.id);
             self.refuse_moved(node.id)?;
             let place = place.map_or_else(|| placeholder_name(self.root, file), Ok)?;
             let attributes = match known.filter(|known| known.content() == base.content()) {
                 Some(known) => known,
                 None => {
-                    self.drop_attributes(node.id);
+                    self.mount.kernel.drop_attributes(node.id);
                     self.stat_inode(file).await?
                 }
             };
             if attributes.version != base.content().version {
                 base = client.reader_for(file, None, attributes.content()); // replaced in between
             }
-            let is_foreign = self.names.lock().may_have_foreign_pages(node.id);
-            node.view.lock().has_foreign_pages = is_foreign;
-            let is_outdated = self.names.lock().renew_pages(node.id, Some(base.content()));
-            node.view.lock().is_outdated = is_outdated;
-            node.update_view(slot.insert(FileState::of_stored(base, attributes, place)));
+            let origin = self.mount.names.lock().open_pages(node.id, base.content());
+            let file = slot.insert(FileState::of_stored(base, attributes, place));
+            node.update_view_with(file, |pages| pages.on_load(origin));
         }
         Ok((require_loaded(slot)?, is_first))
     }
@@ -147,16 +143,16 @@ impl FileSystem {
     /// A reader that finds the node open shares its content. The lookup has just chosen the node
     /// for having the current one.
     async fn open_to_read(&self, node: &FileNode) -> FsResult<FopenFlags> {
-        if node.view.lock().attributes.is_none() {
+        if node.attributes().is_none() {
             drop(self.load_node(node).await?);
         }
-        if self.settings.gateway {
+        if self.mount.settings.gateway {
             return Ok(UNCACHED); // the NFS clients cache
         }
-        self.drop_outdated_pages(node).await;
-        Ok(if node.view.lock().has_foreign_pages {
+        self.files.drop_outdated_pages(node).await;
+        Ok(if !node.pages.lock().survive_open() {
             FopenFlags::empty()
-        } else if self.has_locks(node) {
+        } else if self.locks.has_locks(node) {
             FopenFlags::FOPEN_KEEP_CACHE // a `close` ends the record locks of its process
         } else {
             FopenFlags::FOPEN_KEEP_CACHE | FopenFlags::FOPEN_NOFLUSH
@@ -175,14 +171,14 @@ impl FileSystem {
         if file.core.is_nameless() && !file.core.has_writers() {
             return Err(Errno::STALE); // its writer was killed: the kernel looks the name up again
         }
-        if !file.core.has_writers() && self.client.identity().is_some() {
-            self.client.take_turn(file.attributes.inode).await?; // it needs the right to commit
+        if !file.core.has_writers() && self.mount.client.identity().is_some() {
+            self.mount.client.take_turn(file.inode()).await?; // it needs the right to commit
         }
         if !is_first && !file.core.differs_from_cluster() {
             file.core.request_refresh();
-            file = self.settle_file(node, file).await?;
+            file = self.files.settle_file(node, file).await?;
         }
-        if file.attributes.links == 0 && !file.core.has_writers() {
+        if file.attributes().links == 0 && !file.core.has_writers() {
             return Err(Errno::STALE); // since the lookup, it has become an old version
         }
         let policy;
@@ -207,7 +203,7 @@ impl FileSystem {
         if truncates {
             file = self.resize(who, node, file, NewSize::Replaced).await?;
         }
-        drop(self.settle_file(node, file).await?);
+        drop(self.files.settle_file(node, file).await?);
         Ok(())
     }
 
@@ -220,7 +216,7 @@ impl FileSystem {
         flags: i32,
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
         self.check_changeable(place.dir)?;
-        if self.settings.gateway {
+        if self.mount.settings.gateway {
             self.write_policy(place.dir).await?; // an NFS server may create a file only to read it
         }
         let terms = self.creation_terms(who, place.dir, flags);
@@ -255,7 +251,7 @@ impl FileSystem {
             }
             Err(errno) => return Err(errno),
         };
-        let opened = opened.inspect_err(|_| self.names.lock().forget(seen.node, 1));
+        let opened = opened.inspect_err(|_| self.mount.names.lock().forget(seen.node, 1));
         Ok((seen, opened?))
     }
 
@@ -268,11 +264,8 @@ impl FileSystem {
     ) -> FsResult<CreationTerms> {
         let mode = write_mode(flags).ok_or(Errno::INVAL)?;
         let (mut claim, charge) = (QuotaClaim::default(), QuotaCharge::of_file(1, None));
-        self.raise_claim(dir, &mut claim, charge).await?;
-        let identity = self.client.identity();
-        if identity.is_some_and(|it| it.obeys_modes() && !it.may_own(who.uid)) {
-            return Err(Errno::ACCES);
-        }
+        self.files.raise_claim(dir, &mut claim, charge).await?;
+        self.check_directory_right(dir).await?;
         let (mut policy, is_retention_locked) = self.write_policy(dir).await?;
         if planted(MountBug::EditOnHides) {
             policy = EditPolicy::Append;
@@ -287,6 +280,18 @@ impl FileSystem {
         })
     }
 
+    /// The kernel has checked the groups of the user, but the identity of the mount may lack one.
+    async fn check_directory_right(&self, dir: InodeId) -> FsResult<()> {
+        let Some(identity) = self.mount.client.identity().filter(|it| it.obeys_modes()) else {
+            return Ok(());
+        };
+        let dir = self.checked_directory(dir).await?;
+        let acl = self.mount.client.fetch_acl(&dir, AclKind::Access).await?;
+        let may_change =
+            (Ownership::from(&dir).with_acl(&acl.0)).permits(identity, DirectoryUse::Change);
+        may_change.then_some(()).ok_or(Errno::ACCES)
+    }
+
     /// Opens an empty file that this mount has just published. That needs no request.
     async fn open_created(
         self: &Arc<Self>,
@@ -299,13 +304,13 @@ impl FileSystem {
         let (inode, empty) = (made.attributes.inode, made.attributes.content());
         let mut slot = node.lock_slot().await;
         let file = slot.get_or_insert_with(|| {
-            self.names.lock().renew_pages(node.id, Some(empty));
-            let base = self.client.reader_for(inode, None, empty);
+            self.mount.names.lock().renew_pages(node.id, Some(empty));
+            let base = self.mount.client.reader_for(inode, None, empty);
             FileState::of_stored(base, made.attributes, place)
         });
         file.is_retention_locked = terms.is_retention_locked;
         self.add_writer(file, handle, terms.access);
-        let settled = self.settle_file(&node, require_loaded(slot)?).await;
+        let settled = self.files.settle_file(&node, require_loaded(slot)?).await;
         self.finish_open(handle, settled.map(|_| UNCACHED)).await
     }
 
@@ -337,30 +342,46 @@ impl FileSystem {
             .plan_inode(who, place.dir, InodeKind::File, mode)
             .await?;
         let mut writer = self
+            .mount
             .client
             .create(place.dir, new.exact, &place.name.to_string());
         let may_defer = how != NewFile::Nameless
             && access.mode != WriteMode::Append
-            && self.may_acquire(place.dir).await?;
+            && !self.files.expects_refusal(place.dir)
+            && self.delegations.may_acquire(place.dir).await?;
         let acquiring = OptionFuture::from(may_defer.then(|| self.acquire_name(&place)));
         let (reserved, delegated) = tokio::join!(writer.reserve_inode(), acquiring);
         let (attributes, delegated) = (
             created_attributes(reserved?, 0, new.exact),
             delegated.flatten(),
         );
+        self.files.check_identity(&attributes)?;
         let is_exclusive = flags & libc::O_EXCL != 0;
         let owes_reservation = is_exclusive
             && delegated
                 .as_ref()
                 .is_some_and(|it| !it.directory.has_reservations);
         let is_exclusive = is_exclusive && !owes_reservation;
+        let stays_hidden = how != NewFile::Nameless && access.mode != WriteMode::Append;
         let mut reservation = None;
-        if is_exclusive {
-            writer.reserve_name(&place.name).await?;
+        if is_exclusive
+            || (stays_hidden && delegated.is_none() && self.files.needs_guard(place.dir).await)
+        {
+            let guard = placeholder_name(place.dir, attributes.inode)?;
+            writer
+                .reserve_name(if is_exclusive {
+                    &place.name
+                } else {
+                    &guard.name
+                })
+                .await?;
             reservation = Some(writer.cookie().await?);
         }
         let (node, handle) = self.add_handle(to_node(attributes.inode), flags)?;
-        let mut state = FileState::new(OpenFile::new(how), attributes, place.clone());
+        let mut own = OpenAttributes::new(attributes);
+        own.on_write(now(), 0, SetIdRule::Keep);
+        own.on_stat(); // the kernel keeps the attributes of this answer
+        let mut state = FileState::new(OpenFile::new(how), own, place.clone());
         state.content.inode = Some(writer);
         (state.began_by, state.is_exclusive) = (who.pid, is_exclusive);
         (state.creators, state.is_retention_locked) = (vec![who], terms.is_retention_locked);
@@ -368,8 +389,6 @@ impl FileSystem {
         state
             .xattrs
             .extend(new.acls.into_iter().map(|it| (it.name, it.value)));
-        node.touch(&mut state, who.pid);
-        node.note_time_seen(who.pid); // the kernel keeps the attributes of this answer
         if let Some(delegation) = delegated.as_ref().map(|used| used.delegation.clone()) {
             state.core.defer_store();
             state.delegated = Some(DelegatedFile {
@@ -381,22 +400,26 @@ impl FileSystem {
         node.update_view(slot.insert(state));
         let created = async {
             let mut file = require_loaded(slot)?;
-            if how != NewFile::Nameless && !self.files.enter_name(&place, &node) {
+            if how != NewFile::Nameless && !self.files.nodes.enter_name(&place, &node) {
                 file.core.on_unlink();
                 return Err(Errno::STALE); // the kernel looks the other file up
             }
             self.add_writer(&mut file, handle, access);
-            Ok(self.settle_file(&node, file).await?.attributes)
+            Ok(self.files.settle_file(&node, file).await?.attributes())
         };
         let created = created.await;
         drop(delegated);
         let opened = self.finish_open(handle, created.map(|_| UNCACHED)).await?;
         let seen = SeenAttributes::open(node.id, created?);
         if how == NewFile::Nameless {
-            self.names.lock().add_reference(node.id);
+            self.mount.names.lock().add_reference(node.id);
         } else {
-            self.names.lock().record_lookup(place, &seen);
-            tokio::spawn(guard_directory(Arc::downgrade(&node)));
+            self.mount.names.lock().record_lookup(place, &seen);
+            tokio::spawn(
+                self.files
+                    .clone()
+                    .guard_directory_later(Arc::downgrade(&node)),
+            );
         }
         Ok((seen, opened))
     }
@@ -413,19 +436,9 @@ impl FileSystem {
         let new = self
             .plan_inode(who, place.dir, InodeKind::File, mode)
             .await?;
-        let mut writer = self.client.create(place.dir, new.requested, "");
+        let mut writer = self.mount.client.create(place.dir, new.requested, "");
         let published = writer.publish_as(&place.name, Replace::Never, AttributeChange::default());
         let attributes = created_attributes(published.await?.inode, 0, new.exact);
         Ok(self.record_created(&place, attributes))
     }
-}
-
-/// Reserves a name that no reader sees. Otherwise only `close` could report a removed directory.
-async fn guard_directory(node: std::sync::Weak<FileNode>) -> Option<()> {
-    tokio::time::sleep(GUARD_AFTER).await;
-    let mut file = node.upgrade()?.lock().await.ok()?;
-    let guard = placeholder_name(file.place.dir, file.attributes.inode).ok()?;
-    let is_needed = file.core.is_new() && !file.is_exclusive;
-    let transient = file.content.transient().filter(|_| is_needed)?;
-    transient.reserve_name(&guard.name).await.ok()
 }

@@ -6,24 +6,41 @@ use std::sync::Arc;
 use bytes::Bytes;
 use eggs_client::{CacheAction, CacheReply, CacheRequest, SeekTarget};
 
+use crate::bugs::{MountBug, planted};
 use crate::file_system::FileSystem;
 use crate::files::node::{FileNode, FileState, LockedFile};
 use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
-use crate::mount::metrics;
+use crate::metrics;
+
+/// Where the bytes of a read go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadPath {
+    /// Into the kernel's pages, for a reader or a mapping.
+    PageCache,
+    /// Straight to a program.
+    Direct,
+}
 
 impl FileSystem {
-    pub async fn read(self: &Arc<Self>, handle: u64, offset: u64, len: u32) -> FsResult<Bytes> {
-        let open = self.use_handle(handle).await?;
-        let (node, stored) = {
-            let mut view = open.node.view.lock();
-            (view.has_foreign_pages, view.was_read) = (false, view.was_read || !open.writes);
-            (&open.node, view.stored.clone())
-        };
+    pub async fn read(
+        self: &Arc<Self>,
+        handle: u64,
+        offset: u64,
+        len: u32,
+        path: ReadPath,
+    ) -> FsResult<Bytes> {
+        let open = self.files.use_handle(handle).await?;
+        let node = &open.node;
+        if path == ReadPath::PageCache && (open.writes || !planted(MountBug::DepartedReaderIgnored))
+        {
+            node.pages.lock().on_fill();
+        }
+        let stored = node.view.lock().stored.clone();
         // The kernel asks for the size before it reads at the end, unless it bypasses its cache.
         let range = offset..offset.saturating_add(len.into());
         let read = match stored.filter(|stored| !open.writes || range.end <= stored.size()) {
-            Some(stored) => match self.read_prefetched(&stored, range.clone()).await {
+            Some(stored) => match self.walks.read_prefetched(&stored, range.clone()).await {
                 Some(fetched) => Ok(fetched),
                 None => open.reader.read(&stored, offset, len).await,
             },
@@ -31,10 +48,10 @@ impl FileSystem {
                 let mut file = node.lock().await?;
                 if file.core.has_unsaved_appends() && range.end > file.core.base_size() {
                     file.core.make_durable();
-                    file = self.settle_file(node, file).await?;
+                    file = self.files.settle_file(node, file).await?;
                 } else if !file.core.differs_from_cluster() {
-                    let current = self.stat_inode(file.attributes.inode).await?;
-                    self.follow_cluster(node, &mut file, current).await?;
+                    let current = self.stat_inode(file.inode()).await?;
+                    self.files.follow_cluster(node, &mut file, current).await?;
                 }
                 read_within(&mut file, range.clone()).await
             }
@@ -63,9 +80,9 @@ impl FileSystem {
         }
         if file.core.has_unsaved_appends() {
             file.core.make_durable();
-            file = self.settle_file(node, file).await?;
+            file = self.files.settle_file(node, file).await?;
         }
-        self.follow_edit(node, &mut file, range.start).await?;
+        self.files.follow_edit(node, &mut file, range.start).await?;
         let bytes = read_within(&mut file, range).await?;
         Ok((file, bytes))
     }
@@ -79,6 +96,7 @@ impl FileSystem {
         request: CacheRequest,
     ) -> Result<CacheReply, String> {
         let cache = self
+            .mount
             .client
             .cache()
             .ok_or("its mount has no cache; mount it with --cache DIR")?;
@@ -88,7 +106,8 @@ impl FileSystem {
             return Err("only root and the user of its mount may change pins".into());
         }
         let stored = handle.map(|handle| {
-            self.handles
+            self.files
+                .handles
                 .file(handle)
                 .ok()?
                 .node
@@ -111,10 +130,16 @@ impl FileSystem {
     }
 
     /// Finds data or a hole in an open file.
-    pub(crate) async fn seek(&self, handle: u64, offset: u64, sought: SeekTarget) -> FsResult<u64> {
-        let file = self.handles.file(handle)?.node.lock().await?;
-        match (file.content.seek(&file.core, offset, sought).await, sought) {
-            // Another host is editing the file. It is always right to report no hole.
+    pub async fn seek(&self, handle: u64, offset: u64, sought: SeekTarget) -> FsResult<u64> {
+        let open = self.files.handles.file(handle)?;
+        let file = open.node.lock().await?;
+        let found = match open.node.pages.hide_holes() {
+            true => Err(Errno::STALE),
+            false => file.content.seek(&file.core, offset, sought).await,
+        };
+        match (found, sought) {
+            _ if offset >= file.core.size() => Err(Errno::NXIO),
+            // A mapping or another host is editing the file. It is always right to report no hole.
             (Err(Errno::STALE), SeekTarget::Data) => Ok(offset),
             (Err(Errno::STALE), SeekTarget::Hole) => Ok(file.core.size()),
             (found, _) => found?.ok_or(Errno::NXIO),

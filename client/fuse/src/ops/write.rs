@@ -2,26 +2,22 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_client::{SeekTarget, boot_time};
 use eggs_open_file::{TableOwner, WritePosition};
-use eggs_proto::{AttributeChange, FILE_BYTES_MAX, NewTime, PAGE_BYTES};
-use futures::future::OptionFuture;
+use eggs_proto::{FILE_BYTES_MAX, NewTime, PAGE_BYTES};
 
 use super::read::read_within;
 use crate::file_system::FileSystem;
-use crate::files::node::{FileNode, FileState, LockedFile, require_loaded};
-use crate::kernel::attr::mtime_change;
+use crate::files::node::{FileNode, FileState, LockedFile};
+use crate::kernel::attr::{mtime_change, now};
 use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
-use crate::mount::metrics;
+use crate::metrics;
 
 /// Largest write request, in bytes; the kernel's own limit.
-pub(crate) const WRITE_BYTES_MAX: u32 = 1 << 20;
-/// Appended bytes are stored after this time, so that other hosts can follow the file.
-const APPEND_DELAY: Duration = Duration::from_millis(400);
+pub const WRITE_BYTES_MAX: u32 = 1 << 20;
 
 /// One write of a process, or of pages that processes have mapped.
 pub struct WriteRequest {
@@ -61,54 +57,87 @@ pub(super) enum NewSize {
 
 impl FileSystem {
     /// Writes to an open file; at its end if that is how it was opened.
-    pub async fn write(self: &Arc<Self>, who: Caller, mut write: WriteRequest) -> FsResult<u32> {
-        let node = &self.node_to_change(write.handle).await?;
+    pub async fn write(self: &Arc<Self>, who: Caller, write: WriteRequest) -> FsResult<u32> {
+        let node = &self.files.node_to_change(write.handle).await?;
         let len = u32::try_from(write.data.len()).map_err(|_| Errno::INVAL)?;
-        // No reader may learn the new size before its last page is dropped.
-        let has_readers = write.owner.is_some() && node.may_have_pages();
-        let _dropping = OptionFuture::from(has_readers.then(|| node.dropping_pages.lock())).await;
-        let mut file = node.lock().await?;
-        if write.owner.is_none() {
-            file = self.drop_unchanged(node, file, &mut write).await?;
+        match write.owner {
+            _ if len == 0 => {}
+            Some(owner) => self.write_for_process(who, node, owner, write).await?,
+            None => self.write_back(who, node, write).await?,
         }
-        if write.data.is_empty() {
-            return Ok(len);
-        }
-        let position = match (write.owner, write.flags & libc::O_APPEND) {
-            (None, _) | (_, 0) => WritePosition::At(write.offset),
-            (Some(_), _) => WritePosition::End,
+        metrics::add_to(|all| &all.written_bytes, len as usize);
+        Ok(len)
+    }
+
+    async fn write_for_process(
+        self: &Arc<Self>,
+        who: Caller,
+        node: &Arc<FileNode>,
+        owner: TableOwner,
+        write: WriteRequest,
+    ) -> FsResult<()> {
+        let _readers_wait = node.pages.begin_write().await;
+        let position = match write.flags & libc::O_APPEND {
+            0 => WritePosition::At(write.offset),
+            _ => WritePosition::End,
         };
+        let mut file = node.lock().await?;
         file.core.prepare_write(position);
-        file = self.settle_file(node, file).await?;
-        let offset = file.core.offset_of(position);
-        let range = offset..offset.saturating_add(write.data.len() as u64);
-        let handle = write.owner.map(|_| write.handle);
-        self.check_write(node, &mut file, handle, position, &range)
+        file = self.files.settle_file(node, file).await?;
+        let (offset, len) = (file.core.offset_of(position), write.data.len() as u64);
+        let range = offset..offset.saturating_add(len);
+        self.check_write(node, &mut file, write.handle, position, &range)
             .await?;
-        if write.owner.is_some() {
-            self.drop_privileges(who, node, &mut file).await?;
-        }
-        self.keep_bytes(&mut file, position, write.data).await?;
-        let owner = write.owner.unwrap_or(TableOwner::UNKNOWN);
-        file.core.on_write(owner, position, range.end - offset);
-        // The first reader may have come in the course of this write.
-        file.outdates_pages |= write.owner.is_some() && !has_readers && node.may_have_pages();
-        node.touch(&mut file, who.pid);
-        let is_full = len as usize > WRITE_BYTES_MAX as usize - PAGE_BYTES;
+        self.keep_bytes(who, node, &mut file, (owner, position), write.data)
+            .await?;
+        let is_full = len > u64::from(WRITE_BYTES_MAX) - PAGE_BYTES as u64;
         file.core.note_split(is_full.then(boot_time));
         if write.flags & libc::O_DSYNC != 0 {
             file.core.make_visible();
-        } else {
-            self.store_appends_soon(node, &mut file);
         }
-        drop(self.settle_file(node, file).await?);
-        metrics::add_to(|all| &all.written_bytes, len as usize);
-        // The kernel drops these pages before a write that bypasses them, but not always after it.
-        if write.owner.is_some() && node.may_have_pages() {
-            node.view.lock().was_read &= is_full; // a further part of the call may follow
-            self.drop_pages(node.id, range).await;
+        self.files.finish_write(node, file, len).await?;
+        self.files.drop_written_pages(node, range, is_full).await;
+        Ok(())
+    }
+
+    /// Takes the pages of a mapping. No call waits for them, so neither a policy nor a quota may
+    /// refuse them here.
+    async fn write_back(
+        self: &Arc<Self>,
+        who: Caller,
+        node: &Arc<FileNode>,
+        mut write: WriteRequest,
+    ) -> FsResult<()> {
+        let mut file = self
+            .drop_unchanged(node, node.lock().await?, &mut write)
+            .await?;
+        if write.data.is_empty() {
+            return Ok(());
         }
-        Ok(len)
+        let position = WritePosition::At(write.offset);
+        file.core.prepare_write(position);
+        file = match self.files.settle_file(node, file).await {
+            Ok(file) => file,
+            // The next `close` reports the failure. Only appends cannot wait beside these pages.
+            Err(errno) => {
+                let file = node.lock().await?;
+                if file.core.has_unsaved_appends() {
+                    return Err(errno);
+                }
+                file
+            }
+        };
+        file.core.prepare_writeback(write.offset);
+        self.keep_bytes(
+            who,
+            node,
+            &mut file,
+            (TableOwner::UNKNOWN, position),
+            write.data,
+        )
+        .await?;
+        file.core.accept_write();
+        self.files.settle_file(node, file).await.map(drop)
     }
 
     /// Checks size limit, policies and quota now, because few programs check `close`.
@@ -116,18 +145,18 @@ impl FileSystem {
         self: &Arc<Self>,
         node: &Arc<FileNode>,
         file: &mut FileState,
-        handle: Option<u64>,
+        handle: u64,
         position: WritePosition,
         range: &Range<u64>,
     ) -> FsResult<()> {
         if range.end > FILE_BYTES_MAX {
             return Err(Errno::FBIG);
         }
-        let fixed = file.core.fixed_bytes(handle);
+        let fixed = file.core.fixed_bytes(Some(handle));
         if position == WritePosition::At(range.start) && range.start < fixed {
             let stored = match find_stored(file, range.start).await {
                 Err(Errno::STALE) => {
-                    self.follow_edit(node, file, range.start).await?;
+                    self.files.follow_edit(node, file, range.start).await?;
                     find_stored(file, range.start).await?
                 }
                 found => found?,
@@ -146,77 +175,34 @@ impl FileSystem {
         if range.start >= file.counted_bytes && !file.core.is_replacement() {
             wanted.old_bytes = 0; // growth leaves no old version
         }
-        self.raise_claim(file.place.dir, &mut file.claim, wanted)
+        self.files
+            .raise_claim(file.place.dir, &mut file.claim, wanted)
             .await
     }
 
+    /// Makes the bytes of a process a part of the file.
     async fn keep_bytes(
-        &self,
-        file: &mut FileState,
-        position: WritePosition,
-        data: Bytes,
-    ) -> FsResult<()> {
-        let (dir, inode) = (file.place.dir, file.attributes.inode);
-        let stream = || self.client.create_content(dir, inode);
-        // A failed stream loses its bytes, and an NFS client would repeat its COMMIT for ever.
-        let may_stream = !file.core.is_append(position) && !self.settings.gateway;
-        let stream = may_stream.then_some(stream);
-        let offset = file.core.offset_of(position);
-        let (core, spool) = (&file.core, &self.settings.spool_dir);
-        file.content.write(core, offset, data, stream, spool).await
-    }
-
-    /// Clears the set-id bits of a file whose content changes. The kernel leaves this to the file
-    /// system when it writes without its page cache, and does not always know the current mode.
-    async fn drop_privileges(
         &self,
         who: Caller,
         node: &FileNode,
         file: &mut FileState,
+        (owner, position): (TableOwner, WritePosition),
+        data: Bytes,
     ) -> FsResult<()> {
-        let mode = file.attributes.mode;
-        let mut bits = libc::S_ISUID | libc::S_ISGID;
-        if mode & bits == 0 {
-            return Ok(());
-        }
-        let who = who.identified();
-        if mode & libc::S_IXGRP == 0 && who.may_keep_setgid(file.attributes.gid) {
-            bits = libc::S_ISUID;
-        }
-        if mode & bits == 0 || who.uid == 0 {
-            return Ok(());
-        }
-        self.reload_ownership(node, file).await?; // or the change could undo a recent `chmod`
-        let change = AttributeChange {
-            mode: Some(file.attributes.mode & !bits),
-            ..AttributeChange::default()
-        };
-        self.change_open_file(file, change).await?;
-        self.drop_attributes(node.id);
+        let set_ids = self.files.drop_privileges(who, node, file).await?;
+        let (dir, inode) = (file.place.dir, file.inode());
+        let stream = || self.mount.client.create_content(dir, inode);
+        // A failed stream loses its bytes, and an NFS client would repeat its COMMIT for ever.
+        let may_stream = !file.core.is_append(position) && !self.mount.settings.gateway;
+        let stream = may_stream.then_some(stream);
+        let (offset, len) = (file.core.offset_of(position), data.len() as u64);
+        let (core, spool) = (&file.core, &self.mount.settings.spool_dir);
+        file.content
+            .write(core, offset, data, stream, spool)
+            .await?;
+        file.core.on_write(owner, position, len);
+        file.attributes.lock().on_write(now(), len, set_ids);
         Ok(())
-    }
-
-    /// Starts the task that stores appended bytes, if there are any and it does not run.
-    pub(crate) fn store_appends_soon(self: &Arc<Self>, node: &Arc<FileNode>, file: &mut FileState) {
-        if file.core.start_timer() {
-            let task = self.clone().store_appends(node.clone());
-            tokio::spawn(eggs_trace::inherit(task));
-        }
-    }
-
-    /// Stores appended bytes in a moment, between two system calls. After a failure, the next write
-    /// tries again and gets the error.
-    async fn store_appends(self: Arc<Self>, node: Arc<FileNode>) -> FsResult<()> {
-        loop {
-            tokio::time::sleep(APPEND_DELAY).await;
-            let mut file = require_loaded(node.lock_slot().await)?;
-            if !file.core.on_timer(boot_time()) {
-                return Ok(());
-            }
-            if self.settle_file(&node, file).await.is_err() {
-                tokio::time::sleep(10 * APPEND_DELAY).await;
-            }
-        }
     }
 
     /// Gives an open file a size. Its time changes also if its size does not.
@@ -239,7 +225,7 @@ impl FileSystem {
         file.check_retention()?;
         let (known, fixed) = (file.core.size(), file.core.fixed_bytes(handle));
         file.core.prepare_resize(size);
-        file = self.settle_file(node, file).await?;
+        file = self.files.settle_file(node, file).await?;
         // Another host may have changed the size.
         let current = file.core.size();
         if matches!(new, NewSize::AtLeast { .. }) {
@@ -251,16 +237,16 @@ impl FileSystem {
         }
         let may_be_outdated = file.core.differs_from_cluster() && !file.keeps_attributes();
         if size == 0 && file.core.base_size() == 0 && may_be_outdated && file.draft.is_none() {
-            let current = self.stat_inode(file.attributes.inode).await?;
+            let current = self.stat_inode(file.inode()).await?;
             file.core.set_replaced(current.content());
         }
         if size > current {
             self.claim_room(&mut file, current..size).await?;
         }
-        self.drop_privileges(who, node, &mut file).await?;
+        let set_ids = self.files.drop_privileges(who, node, &file).await?;
         let state = &mut *file;
         if size < state.core.size() || size == 0 {
-            let spool = &self.settings.spool_dir;
+            let spool = &self.mount.settings.spool_dir;
             state.content.truncate(&state.core, size, spool).await?;
         }
         match handle {
@@ -270,11 +256,11 @@ impl FileSystem {
         if size == 0 {
             state.began_by = who.pid;
         }
-        node.touch(state, who.pid);
+        state.attributes.lock().on_write(now(), 0, set_ids);
         let touch = mtime_change(NewTime::Now);
-        match self.change_open_file(state, touch).await {
+        match self.files.change_attributes(state, touch).await {
             // An identity may truncate a file that it does not own.
-            Ok(()) | Err(Errno::ACCES | Errno::PERM) => self.settle_file(node, file).await,
+            Ok(()) | Err(Errno::ACCES | Errno::PERM) => self.files.settle_file(node, file).await,
             Err(errno) => Err(errno),
         }
     }
@@ -287,26 +273,27 @@ impl FileSystem {
         who: Caller,
         copy: CopyRequest,
     ) -> FsResult<u64> {
-        let source = self.handles.file(copy.source)?;
+        let source = self.files.handles.file(copy.source)?;
         let stored = source.node.view.lock().stored.clone();
         let source = source.reader.for_content(&*stored.ok_or(Errno::OPNOTSUPP)?);
-        let node = &self.node_to_change(copy.target).await?;
+        let node = &self.files.node_to_change(copy.target).await?;
         let (offset, mut file) = (copy.target_offset, node.lock().await?);
         file.core.prepare_write(WritePosition::At(offset));
-        file = self.settle_file(node, file).await?;
+        file = self.files.settle_file(node, file).await?;
         let len = copy
             .len
             .min(source.size().saturating_sub(copy.source_offset));
+        file.check_retention()?;
         self.claim_room(&mut file, offset..offset.saturating_add(len))
             .await?;
-        self.drop_privileges(who, node, &mut file).await?;
+        let set_ids = self.files.drop_privileges(who, node, &file).await?;
         // The next edit of a changed source may leave nothing of it but the blocks of known
         // extents.
         if offset == 0 && source.content().version != source.inode() {
             source.fetch_layout().await.map_err(|_| Errno::OPNOTSUPP)?;
         }
         let state = &mut *file;
-        let is_near = source.inode().shard() == state.attributes.inode.shard();
+        let is_near = source.inode().shard() == state.inode().shard();
         let is_next = (copy.source_offset, offset) == (state.core.size(), state.core.size());
         if !is_near || !is_next || (len > 0 && !state.content.copy_from(&state.core, &source)) {
             return Err(Errno::OPNOTSUPP);
@@ -315,8 +302,8 @@ impl FileSystem {
             state
                 .core
                 .on_write(TableOwner::UNKNOWN, WritePosition::At(offset), len);
-            node.touch(state, who.pid);
-            node.update_view(state);
+            state.attributes.lock().on_write(now(), len, set_ids);
+            self.files.finish_write(node, file, len).await?;
         }
         Ok(len)
     }
@@ -329,14 +316,16 @@ impl FileSystem {
         end: u64,
         mode: i32,
     ) -> FsResult<()> {
-        let node = &self.node_to_change(handle).await?;
-        let mut file = node.lock().await?;
+        let node = &self.files.node_to_change(handle).await?;
+        let file = node.lock().await?;
         match mode {
             0 if end > file.core.size() => {
                 let new = NewSize::AtLeast { handle, size: end };
                 self.resize(who, node, file, new).await.map(drop)
             }
-            0 | libc::FALLOC_FL_KEEP_SIZE => self.drop_privileges(who, node, &mut file).await,
+            0 | libc::FALLOC_FL_KEEP_SIZE => {
+                self.files.drop_privileges(who, node, &file).await.map(drop)
+            }
             _ => Err(Errno::OPNOTSUPP),
         }
     }
@@ -350,8 +339,7 @@ impl FileSystem {
         write: &mut WriteRequest,
     ) -> FsResult<LockedFile> {
         let range = write.offset..write.offset + write.data.len() as u64;
-        file.is_mapped = true;
-        let (earlier, mut old) = (node.view.lock().earlier_base.clone(), None);
+        let (earlier, mut old) = (node.pages.lock().on_writeback().cloned(), None);
         if let Some(earlier) = earlier {
             let base = file.content.base.replace(earlier);
             old = read_within(&mut file, range.clone()).await.ok();

@@ -15,13 +15,13 @@ use crate::kernel::xattrs::{self, encode_list};
 impl FileSystem {
     /// The value of an extended attribute.
     pub(crate) async fn get_xattr(&self, id: INodeNo, name: &XattrName) -> FsResult<Vec<u8>> {
-        let client = &self.client;
+        let client = &self.mount.client;
         match self.keeper_of_xattrs(id).await {
             // The shard adapts the ACL to a `chmod` when it gets both.
             Some(file) if *name == AclKind::Access.to_name() => {
                 let acl = file.xattrs.get(name).and_then(|it| {
                     PosixAcl::decode(it)?
-                        .with_mode(file.attributes.mode)
+                        .with_mode(file.attributes().mode)
                         .to_xattr(AclKind::Access)
                 });
                 acl.map(|it| it.value).ok_or(Errno::NODATA)
@@ -37,7 +37,7 @@ impl FileSystem {
         if let Some(file) = self.keeper_of_xattrs(id).await {
             return Ok(encode_list(file.xattrs.keys(), uid));
         }
-        let all = self.client.xattrs(self.inode_of(id)?).await?;
+        let all = self.mount.client.xattrs(self.inode_of(id)?).await?;
         Ok(encode_list(all.iter().map(|one| &one.name), uid))
     }
 
@@ -48,7 +48,7 @@ impl FileSystem {
         mode: XattrMode,
     ) -> FsResult<()> {
         self.check_node_changeable(id)?;
-        let client = &self.client;
+        let client = &self.mount.client;
         match self.keeper_of_xattrs(id).await {
             Some(mut file) => xattrs::set_local(&mut file.xattrs, xattr, mode),
             None => Ok(client.set_xattr(self.inode_of(id)?, xattr, mode).await?),
@@ -58,8 +58,8 @@ impl FileSystem {
     /// Returns true if the attributes that the kernel has show no such ACL. It forgets the answer
     /// with them.
     pub(crate) fn lacks_acl(&self, id: INodeNo, kind: AclKind) -> bool {
-        let known = self.names.lock().last_attributes(id);
-        let known = known.or_else(|| self.files.get(id)?.view.lock().attributes);
+        let known = self.mount.names.lock().last_attributes(id);
+        let known = known.or_else(|| self.files.nodes.get(id)?.attributes());
         known.is_some_and(|it| !kind.is_in(it.mode))
     }
 
@@ -101,19 +101,22 @@ impl FileSystem {
             },
             None => return Ok(()),
         }
-        if let Some(node) = self.files.get(id)
-            && let Ok(mut file) = node.lock().await
+        if let Some(own) = self
+            .files
+            .nodes
+            .get(id)
+            .and_then(|node| node.shared_attributes())
         {
-            let mode = file.attributes.mode & !kind.mode_bit();
-            file.attributes.mode = access.map_or(mode, |it| it.apply_to(mode));
-            node.update_view(&mut file);
+            let mut own = own.lock();
+            let mode = own.stored_mode() & !kind.mode_bit();
+            own.on_acl(access.map_or(mode, |it| it.apply_to(mode)));
         }
         self.getattr(id).await.map(drop)
     }
 
     pub(crate) async fn remove_xattr(&self, id: INodeNo, name: &XattrName) -> FsResult<()> {
         self.check_node_changeable(id)?;
-        let client = &self.client;
+        let client = &self.mount.client;
         match self.keeper_of_xattrs(id).await {
             Some(mut file) => file.xattrs.remove(name).map(drop).ok_or(Errno::NODATA),
             None => Ok(client.remove_xattr(self.inode_of(id)?, name).await?),
@@ -122,7 +125,7 @@ impl FileSystem {
 
     /// The open file, if the cluster has no inode for its attributes yet.
     async fn keeper_of_xattrs(&self, id: INodeNo) -> Option<LockedFile> {
-        let file = self.files.get(id)?.lock().await.ok()?;
+        let file = self.files.nodes.get(id)?.lock().await.ok()?;
         file.keeps_attributes().then_some(file)
     }
 }

@@ -1,6 +1,6 @@
-//! What the kernel refers to by a number, beside open files: names, handles, listings and locks.
+//! Tables that several parts of the mount use: names, listings, closes under way, and lock leases.
 
-pub(crate) mod directory;
-pub(crate) mod handles;
-pub(crate) mod locks;
+pub(crate) mod listings;
+pub(crate) mod lock_leases;
 pub(crate) mod names;
+pub(crate) mod publish_barrier;

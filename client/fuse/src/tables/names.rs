@@ -9,6 +9,7 @@
 use std::collections::hash_map::{Entry, HashMap};
 use std::time::Instant;
 
+use eggs_open_file::PageOrigin;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::{Attributes, ContentStamp, DEPTH_MAX, InodeId};
 use fuser::INodeNo;
@@ -107,9 +108,14 @@ impl NameTable {
         self.old_names_until.is_some_and(is_recent) && self.known(id).is_none()
     }
 
-    /// Returns true if the kernel may have pages of a node that the table does not know of.
-    pub(crate) fn may_have_foreign_pages(&self, id: INodeNo) -> bool {
-        self.is_incomplete && self.known(id).is_none_or(|known| known.pages.is_none())
+    /// A node is opened with this content. Returns what the kernel may have from earlier opens.
+    pub(crate) fn open_pages(&mut self, id: INodeNo, content: ContentStamp) -> PageOrigin {
+        let is_unknown = self.is_incomplete && self.known(id).is_none_or(|it| it.pages.is_none());
+        match self.renew_pages(id, Some(content)) {
+            true => PageOrigin::Outdated,
+            false if is_unknown => PageOrigin::Unknown,
+            false => PageOrigin::Current,
+        }
     }
 
     /// Notes the content that the pages of a node have from now on, if it is known. Returns true if

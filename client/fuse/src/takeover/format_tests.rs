@@ -5,21 +5,24 @@ use std::time::Duration;
 
 use eggs_client::SavedDraft;
 use eggs_open_file::{
-    HeldLock, NewFile, OpenFile, TableOwner, WriteAccess, WriteMode, WritePosition,
+    HeldLock, NewFile, OpenAttributes, OpenFile, TableOwner, WriteAccess, WriteMode, WritePosition,
 };
 use eggs_proto::shard::{DraftEnding, DraftTerms, FilePlace, LockKind, LockRange, LockSpace};
 use eggs_proto::{Attributes, Cookie, EditPolicy, FileTime, InodeId, InodeKind, ShardId};
+use fuser::INodeNo;
 use serde::Serialize;
 use xxhash_rust::xxh64::xxh64;
 
-use super::records::{LEDGER_FORMAT, StoredContent, WritersEnding};
-use super::state::{HandedFile, MountState, STATE_FORMAT};
-use super::{
-    HandleRecord, HandleStanding, KernelOffer, LedgerRecord, LockWaiter, MountHeader, NodeRecord,
-};
-use crate::files::node::FileState;
+use super::handed_file::HandedFile;
+use super::state::{MountState, STATE_FORMAT};
+use crate::files::node::{FileNode, FileState};
 use crate::kernel::attr::SeenAttributes;
 use crate::kernel::caller::Caller;
+use crate::kernel::pause::LockWaiter;
+use crate::ledger::{
+    HandleRecord, HandleStanding, KernelOffer, LEDGER_FORMAT, Ledger, LedgerRecord, MountHeader,
+    NodeRecord, StoredContent, WritersEnding,
+};
 use crate::samples::{attributes, place};
 use crate::tables::names::NameTable;
 
@@ -91,9 +94,10 @@ fn state_keeps_its_format() {
     names.record_lookup(place("a"), &SeenAttributes::closed(ATTRIBUTES));
     core.on_open(1, ACCESS);
     core.on_write(TableOwner(2), WritePosition::At(3), 4);
-    let mut state = FileState::new(core, ATTRIBUTES, place("a"));
+    let attributes = OpenAttributes::resume(ATTRIBUTES, Some(FileTime(4)), &core);
+    let mut state = FileState::new(core, attributes, place("a"));
     let (pid, uid, gid) = (5, 6, 7);
-    (state.mtime, state.opened) = (Some(FileTime(4)), Duration::from_secs(9));
+    state.opened = Duration::from_secs(9);
     (state.counted_bytes, state.began_by, state.is_exclusive) = (8, pid, true);
     state.creators.push(Caller {
         pid,
@@ -101,13 +105,10 @@ fn state_keeps_its_format() {
         gid,
         umask: 0,
     });
-    let file = HandedFile {
-        node: 1,
-        state,
-        base: Some((FILE, ATTRIBUTES.content())),
-        draft: Some(draft()),
-        unsaved_at: 3,
-    };
+    let node = FileNode::new(INodeNo(1), Ledger::default());
+    let mut file = HandedFile::describe(&node, &state, 3);
+    file.attributes = ATTRIBUTES;
+    (file.base, file.draft) = (Some((FILE, ATTRIBUTES.content())), Some(draft()));
     let (request, lock) = (6, LOCK);
     let state = MountState {
         names,

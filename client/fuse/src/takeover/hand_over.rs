@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_open_file::OpenFile;
 use eggs_proto::shard::DraftEnding;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
 
-use super::StateFile;
-use super::state::{HandedFile, MountState};
-use crate::file_system::FileSystem;
+use super::handed_file::HandedFile;
+use super::state::MountState;
+use super::{StateFile, Takeover};
+use crate::context::WAIT_MAX;
 use crate::files::content::COPY_BYTES;
-use crate::files::node::{FileNode, FileState, LockedFile, WAIT_MAX};
+use crate::files::node::{FileNode, FileState, LockedFile};
 use crate::kernel::errno::FsResult;
 
 /// How often the daemon looks whether its requests have ended.
@@ -20,11 +20,11 @@ const POLL: Duration = Duration::from_millis(2);
 /// If the kernel has been dropping pages for so many polls, it waits for a request in its queue.
 const DROP_POLLS_MAX: u32 = 10;
 
-impl FileSystem {
+impl Takeover {
     /// Stops serving for good. The process has to exit next. After an error, the next daemon acts
     /// as after a crash.
     pub(crate) async fn hand_over(
-        self: &Arc<Self>,
+        &self,
         tasks: &TaskTracker,
         state_file: &mut StateFile,
     ) -> Result<(), String> {
@@ -35,10 +35,11 @@ impl FileSystem {
             self.finish_requests(tasks).await;
         };
         if timeout(2 * WAIT_MAX, drained).await.is_err() {
-            let _at_least = timeout(WAIT_MAX, self.store_open_files()).await;
+            let _at_least = timeout(WAIT_MAX, self.files.store_all()).await;
             return Err("requests have not ended, or the mount has left its mount point".into());
         }
-        let nodes = self.files.all_nodes();
+        let _is_logged = timeout(WAIT_MAX, self.files.wait_until_kept()).await;
+        let nodes = self.files.nodes.all_nodes();
         let stored = futures::future::join_all(nodes.iter().map(|node| self.store_for_next(node)));
         let mut files = Vec::new();
         for (node, file) in nodes.iter().zip(stored.await) {
@@ -49,26 +50,25 @@ impl FileSystem {
                     tracing::warn!(name = %file.place.name, %errno, "cannot hand unsaved content over, so its writers get an error");
                 }
             }
-            std::mem::forget(file); // no task may change it any more
+            std::mem::forget(file); // no task may change it, or abort its transient file
         }
         let state = MountState {
-            names: std::mem::take(&mut self.names.lock()),
-            places: self.client.file_places(),
+            names: std::mem::take(&mut self.mount.names.lock()),
+            places: self.mount.client.file_places(),
             files,
             waiters: self.pause.waiters.lock().clone(),
         };
         let saved = state_file.save(&state).await;
-        std::mem::forget(state); // a dropped writer would abort its transient file
         saved.map_err(|errno| format!("cannot write to --spool-dir: {errno}"))
     }
 
     /// Returns when the mount reads no more requests, and has answered all but those for locks.
-    async fn finish_requests(self: &Arc<Self>, tasks: &TaskTracker) {
+    async fn finish_requests(&self, tasks: &TaskTracker) {
         let pause = &self.pause;
         loop {
             pause.stop_at_marker();
-            let fs = self.clone();
-            tokio::spawn(async move { fs.read_kernel_queue().await });
+            let mount = self.mount.clone();
+            tokio::spawn(async move { mount.kernel.read_queue().await });
             while !pause.is_stopped() {
                 sleep(POLL).await;
             }
@@ -82,19 +82,19 @@ impl FileSystem {
                     pause.ends_waits.cancel();
                 }
                 sleep(POLL).await;
-                dropping = (dropping + 1) * u32::from(!pause.page_drops.is_empty());
+                dropping = (dropping + 1) * u32::from(self.mount.kernel.is_dropping_pages());
             }
         }
     }
 
     /// Stores what can be stored, so that little is left to copy. A replacement stays hidden.
-    async fn store_for_next(self: &Arc<Self>, node: &Arc<FileNode>) -> FsResult<LockedFile> {
+    async fn store_for_next(&self, node: &Arc<FileNode>) -> FsResult<LockedFile> {
         let mut file = node.lock().await?;
         if file.core.is_within_append(eggs_client::boot_time()) {
             return Ok(file);
         }
         file.core.make_durable();
-        let mut file = match self.settle_file(node, file).await {
+        let mut file = match self.files.settle_file(node, file).await {
             Ok(file) => file,
             Err(_is_logged) => node.lock().await?,
         };
@@ -124,13 +124,5 @@ async fn describe_file(
         let bytes = file.content.read(&file.core, piece).await?;
         state_file.append(bytes).await?;
     }
-    file.outdates_pages |= node.view.lock().is_outdated || node.dropping_pages.try_lock().is_err();
-    let empty = FileState::new(OpenFile::default(), file.attributes, file.place.clone());
-    Ok(HandedFile {
-        node: node.id.0,
-        base: (file.content.base.as_ref()).map(|base| (base.inode(), base.content())),
-        draft: file.saved_draft(),
-        unsaved_at,
-        state: std::mem::replace(file, empty),
-    })
+    Ok(HandedFile::describe(node, file, unsaved_at))
 }

@@ -9,15 +9,14 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::path::Path;
 
 use bytes::Bytes;
-use eggs_client::SavedDraft;
-use eggs_open_file::HeldLock;
+use eggs_proto::InodeId;
 use eggs_proto::shard::FilePlace;
-use eggs_proto::{ContentStamp, InodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::files::node::FileState;
+use super::handed_file::HandedFile;
 use crate::files::spool::SpoolFile;
 use crate::kernel::errno::{Errno, FsResult};
+use crate::kernel::pause::LockWaiter;
 use crate::tables::names::NameTable;
 
 /// The format of the file and of all types in it. With another one, the next daemon acts as after a
@@ -28,28 +27,11 @@ const HEADER_BYTES: usize = 24;
 
 /// All that the ledger does not say.
 #[derive(Serialize, Deserialize)]
-pub(super) struct MountState {
+pub(crate) struct MountState {
     pub(super) names: NameTable,
     pub(super) places: Vec<(InodeId, FilePlace)>,
     pub(super) files: Vec<HandedFile>,
-    pub(super) waiters: Vec<LockWaiter>,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(super) struct HandedFile {
-    pub(super) node: u64,
-    pub(super) state: FileState,
-    pub(super) base: Option<(InodeId, ContentStamp)>,
-    pub(super) draft: Option<SavedDraft>,
-    /// Where its unsaved ranges begin in the file of the state, one after the other.
-    pub(super) unsaved_at: u64,
-}
-
-/// A request for a lock that is not answered yet.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct LockWaiter {
-    pub(crate) request: u64,
-    pub(crate) lock: HeldLock,
+    pub(crate) waiters: Vec<LockWaiter>,
 }
 
 /// The file of the state. It is empty while a daemon serves.
@@ -70,7 +52,7 @@ impl StateFile {
         tempfile::tempfile_in(dir).map(Self::new)
     }
 
-    pub(super) fn new(file: File) -> Self {
+    pub(crate) fn new(file: File) -> Self {
         Self {
             file: SpoolFile(file.into()),
             end: HEADER_BYTES as u64,
@@ -101,7 +83,7 @@ impl StateFile {
     }
 
     /// The state, or why there is none.
-    pub(super) async fn load(&self) -> Result<MountState, &'static str> {
+    pub(crate) async fn load(&self) -> Result<MountState, &'static str> {
         let header = self.read(0, HEADER_BYTES).await.unwrap_or_default();
         let numbers = header.as_chunks().0.iter().copied().map(u64::from_le_bytes);
         let size = self.file.0.metadata().map_or(0, |file| file.len());
@@ -116,7 +98,7 @@ impl StateFile {
     }
 
     /// Empties the file, because the state is about to be outdated.
-    pub(super) fn erase(&self) -> io::Result<()> {
+    pub(crate) fn erase(&self) -> io::Result<()> {
         self.file.0.set_len(0)
     }
 }

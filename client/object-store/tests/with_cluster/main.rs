@@ -36,7 +36,7 @@ async fn object_store_passes_its_suite_on_a_cluster() {
     own::symlinks_lead_nowhere(&client).await;
     own::renames_are_atomic_and_replace_as_told(&client).await;
     own::versions_follow_changes_in_place(&client).await;
-    own::conditional_delete_sees_an_append_in_another_shard(&client).await;
+    own::conditional_delete_sees_each_change_in_another_shard(&client).await;
     own::tags_are_stored(&client).await;
     own::parts_become_extents(&client).await;
     own::what_is_dropped_leaves_nothing(&client).await;

@@ -326,7 +326,7 @@ pub async fn tags_are_stored(client: &Client) {
     assert_eq!(properties.tags["team a"], "b&c");
 }
 
-pub async fn conditional_delete_sees_an_append_in_another_shard(client: &Client) {
+pub async fn conditional_delete_sees_each_change_in_another_shard(client: &Client) {
     let store = store(client, "moved").await;
     let (tree, key) = (store.tree(), ObjectKey::new("log").unwrap());
     for number in 0.. {
@@ -348,6 +348,34 @@ pub async fn conditional_delete_sees_an_append_in_another_shard(client: &Client)
         matches!(refused, Err(ObjectError::Changed { .. })),
         "{refused:?}"
     );
+    let current = tree.find_object(&key).await.unwrap();
+
+    // While a request compares the content and changes the name, a replacement has to wait.
+    let guard = client.hold_content(current.inode).await.unwrap();
+    let mut writer = client.create_content(tree.root(), current.inode);
+    writer.write(b"replacement").await.unwrap();
+    let place = EntryName::new(tree.root(), Name::new("log").unwrap());
+    let old = ReplacedContent {
+        base: None,
+        place,
+        keep: KeepOld::Always,
+    };
+    let target = CommitTarget {
+        dir: tree.root(),
+        file: current.inode,
+        draft: None,
+        turn: None,
+        mtime: None,
+    };
+    let mut replacing = Box::pin(writer.replace_content(target, old));
+    assert!(
+        tokio::time::timeout(Duration::from_millis(300), &mut replacing)
+            .await
+            .is_err()
+    );
+    drop(guard);
+    replacing.await.unwrap();
+    assert!(tree.delete(&key, Some(&current)).await.is_err());
     let current = tree.find_object(&key).await.unwrap();
     tree.delete(&key, Some(&current)).await.unwrap();
 }

@@ -91,7 +91,7 @@ pub enum RefusedWrite {
     },
     /// The cluster map showed room, but the disks refused the blocks or did not answer.
     DisksFailed,
-    /// A mount could not store changes that it had acknowledged under `durability fsync`.
+    /// A mount could not store changes that it had accepted from a program.
     ChangesLost,
 }
 

@@ -7,7 +7,8 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{CommittedFile, DraftEnding, DraftTerms, Replace, ShownName, VersionKey};
 use eggs_proto::{
-    Cookie, DRAFT_MS, DRAFTS_MAX, InodeId, InodeKind, InvalidArgument, Refusal, TRANSIENT_MS,
+    Cookie, DRAFT_MS, DRAFTS_MAX, InodeId, InodeKind, InvalidArgument, Refusal, SHARED_TURNS,
+    TRANSIENT_MS,
 };
 
 use super::{
@@ -145,6 +146,9 @@ impl ShardState<'_> {
                 return Ok(Some(Refusal::NotFound));
             }
         };
+        if self.level.permits(&SHARED_TURNS) && read.has_shared_turn(replaced, self.steady)? {
+            return Err(Refusal::Locked.into());
+        }
         let can_move = read.can_move(replaced, &file)? && read.can_move(id, &read.file(id)?)?;
         Ok((!can_move).then_some(Refusal::Unsupported))
     }
@@ -181,7 +185,9 @@ impl ShardState<'_> {
                 };
                 after.attributes.mtime = file.attributes.mtime;
                 after.attributes.ctime = self.now.into();
+                self.clear_set_ids(&mut after.attributes, Some(&file.attributes));
                 let shown = self.replace_content(replaced, &before, after, replacement)?;
+                self.remove_capabilities(replaced)?;
                 self.outdate_drafts(replaced)?;
                 Ok(shown)
             }

@@ -53,6 +53,13 @@ impl StateReader<'_> {
         Ok(())
     }
 
+    /// Returns true if a client relies on the present content of a file.
+    pub(crate) fn has_shared_turn(self, file: InodeId, now: Time) -> Result<bool, Fault> {
+        let any = LockRange::whole(LockSpace::Turn, LockKind::Exclusive);
+        let held = self.lock_conflict(file, NO_CLIENT, &[any], now)?;
+        Ok(held.is_some_and(|held| held.kind == LockKind::Shared))
+    }
+
     fn lineage_of(self, inode: InodeId) -> Result<FileLineage, Fault> {
         Ok(match self.inode(inode)? {
             Some(InodeRecord::File(file)) => file.lineage.unwrap_or_default(),

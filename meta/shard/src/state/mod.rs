@@ -22,6 +22,7 @@ mod name_time;
 #[cfg(feature = "next-level")]
 pub(crate) mod next_level;
 mod parents;
+mod privileges;
 mod recount;
 mod reserved;
 mod scan;
@@ -40,7 +41,7 @@ use eggs_machine::{
     to_bytes,
 };
 use eggs_proto::hello::PeerRole;
-use eggs_proto::{BlockId, InodeId, InodeKind, Name, ShardId, Time};
+use eggs_proto::{BlockId, FeatureLevel, InodeId, InodeKind, Name, ShardId, Time};
 
 use crate::keys;
 use crate::records::ShardCounters;
@@ -114,6 +115,8 @@ pub(crate) struct ShardState<'a> {
     pub(crate) shard: ShardId,
     /// Who has asked for the change.
     pub(crate) caller: PeerRole,
+    /// The feature level that the leader has written into the command.
+    pub(crate) level: FeatureLevel,
     /// The clocks, as in [`ApplyContext`].
     pub(crate) now: Time,
     pub(crate) date: Time,
@@ -147,6 +150,7 @@ impl<'a> ShardState<'a> {
             name_time: clocks.now,
             followed_names: Vec::new(),
             caller: PeerRole::Client,
+            level: FeatureLevel::FIRST,
             store,
             counters,
             recount_before: recount.clone(),

@@ -142,8 +142,8 @@ fn refused_finding(cause: RefusedWrite) -> HealthFinding {
         ),
         RefusedWrite::ChangesLost => (
             Severity::Degraded,
-            "a mount has lost unsynced changes under the policy `durability fsync`".into(),
-            "its log names the directories; their next fsync fails",
+            "a mount could not store changes that it had accepted".into(),
+            "its log names the files and directories, and where it has kept their bytes",
         ),
         // The cause may lie with one client, so this is no proof that the cluster is down.
         RefusedWrite::DisksFailed => (

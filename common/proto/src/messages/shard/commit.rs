@@ -12,6 +12,8 @@ use crate::{Attributes, ContentStamp, Cookie, FileTime, InodeId, QuotaRule};
 ///
 /// Refused with `Changed` if the base of the change is outdated, and with `Locked` while another
 /// client has the [turn](super::LockSpace::Turn). A refusal leaves the new content as it was.
+///
+/// A published file loses its set-id bits and its capabilities.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommitContent {
     /// The file. An old version may own it: programs go on writing to a file that was removed.

@@ -45,7 +45,8 @@ pub struct SaveDraft {
     pub cookie: Cookie,
     /// This same file, or another one whose content replaces all that this one has.
     pub content: NewContent,
-    /// Its attributes. A file that it replaces takes only `mtime`.
+    /// Its attributes. A file that it replaces takes only `mtime`, and keeps its set-id bits only
+    /// if the draft has them, too, with the same owner and group.
     pub attributes: NewAttributes,
     /// When content or attributes were last changed; `None` for the time of this change.
     pub ctime: Option<FileTime>,

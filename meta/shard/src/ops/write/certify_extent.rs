@@ -213,7 +213,9 @@ mod tests {
     /// Prepares the change like a leader without any keys.
     fn no_keys(bench: &Bench, change: &ShardChange) -> crate::ShardCommand {
         let mut command = bench.prepare(PeerRole::Client, change.clone()).unwrap();
-        if let crate::LeaderDecision::Proved(proofs) = &mut command.decision {
+        if let crate::LeaderDecision::AtLevel(_, decision) = &mut command.decision
+            && let crate::LeaderDecision::Proved(proofs) = &mut **decision
+        {
             for proof in proofs {
                 proof.verdict = ProofVerdict::NoKey;
             }

@@ -47,72 +47,85 @@ impl Operation for CommitContent {
     fn apply(
         self,
         state: &mut ShardState<'_>,
-        CommitDecision { proved, cut_epoch }: CommitDecision,
+        decision: CommitDecision,
     ) -> OpResult<CommittedFile> {
-        let id = self.file;
-        let (before, mut after) = open_file(state, &self)?;
-        let is_log = before.size() > 0 || matches!(self.change, ContentChange::Append(_));
-        after.content = match self.change {
-            ContentChange::Append(bytes) => state.append_inline(id, &before, &bytes)?,
-            ContentChange::AppendTo { base, bytes } => {
-                check_base(id, &before, base)?;
-                state.append_inline(id, &before, &bytes)?
-            }
-            ContentChange::Extend {
-                base,
-                start,
-                content,
-            } => {
-                check_base(id, &before, base)?;
-                let tail = take_content(state, content, proved)?;
-                check_tail(&before, start, tail.size())?;
-                state.replace_tail(id, &before, start, tail)?
-            }
-            ContentChange::Replace {
-                base,
-                content,
-                place,
-                keep,
-            } => {
-                base.map_or(Ok(()), |base| check_base(id, &before, base))?;
-                check_place(&place)?;
-                let replacement = Replacement {
-                    content: take_content(state, content, proved)?,
-                    place: &place,
-                    old: old_content(&before, keep, state.steady, cut_epoch),
-                };
-                return state.replace_content(id, &before, after, replacement);
-            }
-            ContentChange::Edit(edit) => {
-                check_base(id, &before, edit.base)?;
-                check_place(&edit.place)?;
-                let replacement = Replacement {
-                    content: take_content(state, edit.content.clone(), proved)?,
-                    place: &edit.place,
-                    old: old_content(&before, edit.keep, state.steady, cut_epoch),
-                };
-                check_edit(&before, &edit, replacement.content.size())?;
-                return state.edit_content(id, &before, after, &edit, replacement);
-            }
-        };
-        if is_log && self.draft.is_none() {
-            after.lineage.get_or_insert_default().is_log = true;
+        let is_published = self.draft.is_none();
+        let committed = change_content(state, self, decision)?;
+        if is_published {
+            state.remove_capabilities(committed.attributes.inode)?;
         }
-        let attributes = after.to_stat(id);
-        state.put_over(
-            id,
-            Some(&InodeRecord::File(before)),
-            &InodeRecord::File(after),
-        )?;
-        Ok(CommittedFile {
-            attributes,
-            away: None,
-            shown: None,
-        })
+        Ok(committed)
     }
 }
 
-/// The file as it is, and with the times of this change.
+fn change_content(
+    state: &mut ShardState<'_>,
+    commit: CommitContent,
+    CommitDecision { proved, cut_epoch }: CommitDecision,
+) -> OpResult<CommittedFile> {
+    let id = commit.file;
+    let (before, mut after) = open_file(state, &commit)?;
+    let is_log = before.size() > 0 || matches!(commit.change, ContentChange::Append(_));
+    after.content = match commit.change {
+        ContentChange::Append(bytes) => state.append_inline(id, &before, &bytes)?,
+        ContentChange::AppendTo { base, bytes } => {
+            check_base(id, &before, base)?;
+            state.append_inline(id, &before, &bytes)?
+        }
+        ContentChange::Extend {
+            base,
+            start,
+            content,
+        } => {
+            check_base(id, &before, base)?;
+            let tail = take_content(state, content, proved)?;
+            check_tail(&before, start, tail.size())?;
+            state.replace_tail(id, &before, start, tail)?
+        }
+        ContentChange::Replace {
+            base,
+            content,
+            place,
+            keep,
+        } => {
+            base.map_or(Ok(()), |base| check_base(id, &before, base))?;
+            check_place(&place)?;
+            let replacement = Replacement {
+                content: take_content(state, content, proved)?,
+                place: &place,
+                old: old_content(&before, keep, state.steady, cut_epoch),
+            };
+            return state.replace_content(id, &before, after, replacement);
+        }
+        ContentChange::Edit(edit) => {
+            check_base(id, &before, edit.base)?;
+            check_place(&edit.place)?;
+            let replacement = Replacement {
+                content: take_content(state, edit.content.clone(), proved)?,
+                place: &edit.place,
+                old: old_content(&before, edit.keep, state.steady, cut_epoch),
+            };
+            check_edit(&before, &edit, replacement.content.size())?;
+            return state.edit_content(id, &before, after, &edit, replacement);
+        }
+    };
+    if is_log && commit.draft.is_none() {
+        after.lineage.get_or_insert_default().is_log = true;
+    }
+    let attributes = after.to_stat(id);
+    state.put_over(
+        id,
+        Some(&InodeRecord::File(before)),
+        &InodeRecord::File(after),
+    )?;
+    Ok(CommittedFile {
+        attributes,
+        away: None,
+        shown: None,
+    })
+}
+
+/// The file as it is, and with the attributes that this change gives it.
 fn open_file(
     state: &mut ShardState<'_>,
     commit: &CommitContent,
@@ -122,7 +135,9 @@ fn open_file(
         None => {
             let file = state.open_for_commit(id)?;
             state.outdate_drafts(id)?;
-            (file.clone(), file)
+            let mut after = file.clone();
+            state.clear_set_ids(&mut after.attributes, None);
+            (file, after)
         }
         Some(access) => {
             let (before, terms) = state.read().draft(id, access.cookie)?;

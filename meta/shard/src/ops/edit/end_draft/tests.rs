@@ -3,8 +3,8 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::fsck::FindingCode;
 use eggs_proto::shard::{
     AbortTransient, BeginRepair, CollectVersion, CommitContent, ContentChange, DetachDirectory,
-    DraftAccess, DraftTerms, KeepOld, NewContent, NewTransient, RenewDraft, RepairTarget, Replace,
-    ReserveName, SaveDraft, ShareExtents, UnlinkFile,
+    DraftAccess, DraftTerms, KeepOld, LockKind, LockRange, LockSpace, NewContent, NewTransient,
+    RenewDraft, RepairTarget, Replace, ReserveName, SaveDraft, SetLocks, ShareExtents, UnlinkFile,
 };
 use eggs_proto::{Cookie, DRAFT_MS, ExtentBody, InodeId, QuotaRule, ShardId, TRANSIENT_MS};
 
@@ -382,4 +382,29 @@ fn a_directory_gets_new_times_only_if_a_client_may_have_missed_the_file() {
             kept
         );
     }
+}
+
+#[test]
+fn shared_turn_holds_a_replacement_back() {
+    let set_turn = |bench: &mut Bench, file, kind| {
+        let locks = vec![LockRange::whole(LockSpace::Turn, kind)];
+        let (client, continues) = (9, false);
+        bench
+            .change(SetLocks {
+                file,
+                client,
+                continues,
+                locks,
+            })
+            .unwrap();
+    };
+    let mut bench = Bench::new();
+    let file = bench.create_file("a");
+    let new = draft(&mut bench, terms(place("a"), Some(file)));
+    set_turn(&mut bench, file, LockKind::Shared);
+    assert_eq!(bench.end(&new, Show, None), Err(Refusal::Locked));
+    assert_eq!(bench.append(file, b"!"), Err(Refusal::Locked));
+    // The holder of an exclusive turn waits for drafts, so they must not wait for it.
+    set_turn(&mut bench, file, LockKind::Exclusive);
+    bench.end(&new, Show, None).unwrap();
 }

@@ -14,9 +14,10 @@ use fuser::{Config, InitFlags, Session};
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType, socketpair};
 use tokio::sync::oneshot;
 
-use super::{KernelOffer, LockWaiter};
 use crate::adapter::FuseAdapter;
 use crate::kernel::device::FuseDevice;
+use crate::kernel::pause::LockWaiter;
+use crate::ledger::KernelOffer;
 
 const FUSE_FORGET: u32 = 2;
 const FUSE_GETXATTR: u32 = 22;

@@ -1,4 +1,4 @@
-//! What the ledger says about a mount, and how an open file is described in it.
+//! What the ledger says about a mount.
 
 use eggs_client::SavedDraft;
 use eggs_open_file::{HeldLock, WriteAccess};
@@ -6,11 +6,9 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::{Attributes, ContentStamp, Cookie, InodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::files::node::FileState;
-
 /// The format of the ledger. A daemon cannot take over a mount with another one, so a change costs
 /// every user an unmount. The capabilities in `kernel_options` are part of it.
-pub(super) const LEDGER_FORMAT: u32 = 4;
+pub(crate) const LEDGER_FORMAT: u32 = 4;
 
 /// What the kernel has offered in FUSE_INIT.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,32 +123,4 @@ pub(crate) enum WritersEnding {
     Stop,
     /// Their last appends are gone.
     Lose,
-}
-
-impl NodeRecord {
-    pub(crate) fn of_file(file: &FileState) -> Self {
-        let core = &file.core;
-        let writers = if !core.differs_from_cluster() {
-            Some(WritersEnding::Continue)
-        } else if core.has_unsaved_appends() && !core.is_replacement() && !core.has_draft() {
-            Some(WritersEnding::Lose) // a read stores them first
-        } else {
-            core.is_empty_here_and_there()
-                .then_some(WritersEnding::Stop)
-        };
-        let Some((writers, base)) = writers.zip(file.content.base.as_ref()) else {
-            return match file.reservation {
-                Some(cookie) if core.is_new() && file.draft.is_none() => {
-                    Self::Reserved(file.attributes.inode, cookie)
-                }
-                Some(_) | None => Self::Unsaved(file.attributes.inode, file.saved_draft()),
-            };
-        };
-        let content = StoredContent {
-            attributes: file.attributes,
-            place: file.place.clone(),
-            base: (base.inode(), base.content()),
-        };
-        Self::Stored(content, writers)
-    }
 }

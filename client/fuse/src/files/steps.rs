@@ -1,25 +1,25 @@
-//! Executes the steps that [`eggs_open_file::OpenFile`] asks for. No decisions here.
+//! Turns each step of [`eggs_open_file::OpenFile`] into requests to the cluster.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use eggs_client::{ClientError, CommitTarget, CommitTurn, ReplacedContent};
-use eggs_open_file::{FileStep, OpenFile, StepOutcome};
+use eggs_client::{ClientError, CommitTarget, ReplacedContent};
+use eggs_open_file::{FileStep, StepOutcome};
 use eggs_proto::shard::{DraftAccess, DraftEnding, DraftTerms, KeepOld};
 use eggs_proto::{
     AclKind, Attributes, ContentStamp, Cookie, InodeId, NewAttributes, NewTime, Ownership,
-    QuotaCharge, REPLY_MS, Refusal,
+    REPLY_MS, Refusal,
 };
 
+use super::OpenFiles;
+use super::drafts::RENEW_PAUSE;
+use super::node::{FileNode, FileState};
 use crate::bugs::{MountBug, planted};
-use crate::file_system::FileSystem;
-use crate::files::drafts::RENEW_PAUSE;
-use crate::files::node::{FileNode, FileState, LockedFile, WAIT_MAX};
-use crate::files::quota_claims::QuotaClaim;
+use crate::context::WAIT_MAX;
 use crate::kernel::attr::mtime_change;
 use crate::kernel::errno::{Errno, FsResult};
 use crate::kernel::xattrs::copy_xattrs;
-use crate::mount::metrics;
+use crate::metrics;
 
 /// How long the mount asks for the outcome of an append. The shard remembers it a little longer, so
 /// the bytes are appended once.
@@ -28,222 +28,159 @@ const APPEND_MAX: Duration = Duration::from_millis(REPLY_MS - 60_000);
 /// Why a step has not succeeded.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
-enum StepError {
+pub(super) enum StepError {
     Cluster(#[from] ClientError),
     Local(#[from] Errno),
 }
 
 type StepResult<T> = Result<T, StepError>;
 
-impl FileSystem {
-    /// Locks a file, tells it of an event, and executes the steps that follow.
-    pub(crate) async fn settle_after(
-        self: &Arc<Self>,
-        node: &Arc<FileNode>,
-        event: fn(&mut OpenFile),
-    ) -> FsResult<LockedFile> {
-        let mut file = node.lock().await?;
-        event(&mut file.core);
-        self.settle_file(node, file).await
-    }
-
-    /// Executes all steps that are due. If an append takes too long, this fails, and the append
-    /// continues in the background with the file locked.
-    pub(crate) async fn settle_file(
-        self: &Arc<Self>,
-        node: &Arc<FileNode>,
-        mut file: LockedFile,
-    ) -> FsResult<LockedFile> {
-        let Some(first) = file.core.next_step() else {
-            self.note_state(node, &mut file);
-            return Ok(file);
-        };
-        if !matches!(first, FileStep::Append(..)) {
-            return Box::pin(self.run_steps(node, file, first)).await;
-        }
-        let (fs, stalled) = (self.clone(), node.clone());
-        let mut task = tokio::spawn(eggs_trace::inherit(async move {
-            Box::pin(fs.run_steps(&stalled, file, first)).await
-        }));
-        if let Ok(settled) = tokio::time::timeout(WAIT_MAX, &mut task).await {
-            return settled.unwrap_or(Err(Errno::IO));
-        }
-        node.is_stalled.send_replace(true);
-        let node = node.clone();
-        tokio::spawn(async move {
-            drop(task.await);
-            node.is_stalled.send_replace(false);
-        });
-        Err(Errno::IO)
-    }
-
-    async fn run_steps(
-        self: &Arc<Self>,
-        node: &Arc<FileNode>,
-        mut file: LockedFile,
-        first: FileStep,
-    ) -> FsResult<LockedFile> {
-        let (mut next, mut turn, mut failure, mut outrun) = (Some(first), None, None, None);
-        let known = self.names.lock().last_place(node.id).cloned();
-        if let Some(place) = known.filter(|_| !file.core.is_new()) {
-            file.place = place;
-        }
-        let cut = file.counted_bytes.saturating_sub(file.core.size());
-        if cut > 0 {
-            let freed = QuotaCharge::of_file(cut.into(), Some(0));
-            self.note_freed(file.place.dir, freed).await;
-        }
-        let _storing = file.claim.begin_store();
-        while let Some(step) = next {
-            if step != FileStep::Publish {
-                self.leave_delegation(&mut file).await;
-                node.view.lock().delegation = None;
-                self.delegations.drain_directory(file.place.dir).await;
-            }
-            let (known, has_content) = (file.attributes, file.core.differs_from_cluster());
-            let executed = self.execute_step(node, &mut file, &step, &mut turn).await;
-            let current = &mut file.attributes;
-            if has_content && let Err(error) = self.clear_unseen_set_ids(&known, current).await {
-                tracing::warn!(file = %current.inode, %error, "cannot clear the set-id bits of a changed file");
-            }
-            let (outcome, errno) = classify_result(executed, &step, file.draft.is_some());
-            tracing::trace!(file = %file.attributes.inode, ?step, ?outcome, "step");
-            if !file.core.finish_step(&step, outcome) {
-                tracing::warn!(name = %file.place.name, file = %file.attributes.inode, %errno, "cannot store a file");
-                failure = failure.or(Some(errno));
-            }
-            if step == FileStep::Join && !file.core.has_draft() {
-                outrun = file.draft.take();
-            }
-            self.note_state(node, &mut file);
-            next = file.core.next_step();
-        }
-        if let Some(draft) = outrun {
-            let _ends_by_its_deadline = draft.end_with(DraftEnding::SetAside, None).await;
-        }
-        self.note_state(node, &mut file);
-        if node.view.lock().is_outdated {
-            let (fs, node) = (self.clone(), node.clone());
-            tokio::spawn(async move { fs.drop_outdated_pages(&node).await });
-        }
-        failure.map_or(Ok(file), Err)
-    }
-
-    /// Updates content, draft, name and view of a file after its state machine has changed.
-    fn note_state(&self, node: &FileNode, file: &mut FileState) {
-        if file.core.unsaved().is_none() {
-            file.content.clear();
-        }
-        // The cluster does not count a removed file, so that keeps its claim until it is closed.
-        if file.core.differs_from_cluster() || self.names.lock().is_removed(node.id) {
-            file.claim.lower_to(file.quota_charge(file.core.size()));
-        } else {
-            (file.counted_bytes, file.claim) = (file.core.size(), QuotaClaim::default());
-        }
-        file.mtime = file.mtime.filter(|_| file.core.differs_from_cluster());
-        if !file.core.has_draft() {
-            file.draft = None;
-        }
-        if file.core.is_nameless() {
-            file.attributes.links = 0;
-        }
-        node.update_view(file);
-        if !file.core.is_new() {
-            self.files.leave_name(&file.place, node);
-        }
-    }
-
-    async fn execute_step(
+impl OpenFiles {
+    pub(super) async fn execute_step(
         self: &Arc<Self>,
         node: &Arc<FileNode>,
         file: &mut FileState,
         step: &FileStep,
-        turn: &mut Option<CommitTurn>,
     ) -> StepResult<ContentStamp> {
-        let (client, inode) = (&self.client, file.attributes.inode);
-        if !matches!(step, FileStep::Append(_, None) | FileStep::Reload) {
+        let (client, inode) = (&self.mount.client, file.inode());
+        let overwrites_nothing = matches!(
+            step,
+            FileStep::Append(_, None)
+                | FileStep::Reload
+                | FileStep::TakeTurn
+                | FileStep::KeepOnHost
+        );
+        if !overwrites_nothing {
             self.confirm_locks(inode).await?;
         }
-        let mut target = CommitTarget {
-            dir: file.place.dir,
-            file: inode,
-            draft: None,
-            turn: turn.as_ref(),
-            mtime: node.chosen_time(file),
-        };
         let stored = match *step {
             FileStep::SaveDraft(ending) => return self.save_draft(node, file, ending).await,
             FileStep::Publish => return Ok(self.publish_delegated(node, file).await?),
             FileStep::RenewDraft(ending) => {
-                let draft = file.draft.as_ref().ok_or(Errno::IO)?;
-                draft.renew_with(ending).await?;
-                return Ok(file.attributes.content());
-            }
-            FileStep::EndDraft(ending) => return self.end_draft(node, file, ending).await,
-            FileStep::FindDraft => {
-                let saved = file.content.base.as_ref().ok_or(Errno::IO)?;
-                let (mut holder, mut saved) = (saved.inode(), saved.content());
-                match client.open_version(holder, saved.version).await {
-                    // It was shown, and is a version of the file. An empty one may also be gone.
-                    Err(ClientError::Refused(_)) => (holder, saved.version) = (inode, holder),
-                    set_aside_or_named => drop(set_aside_or_named?),
-                }
-                file.content.base = Some(client.reader_for(holder, None, saved));
-                return Ok(saved);
-            }
-            FileStep::Append(_, Some(ending)) | FileStep::ReplaceDraft(ending) => {
-                let draft = file.draft.as_ref().ok_or(Errno::IO)?;
-                let (at_deadline, cookie) = (ending, draft.saved.cookie);
-                target.file = draft.saved.file;
-                target.draft = Some(DraftAccess {
-                    cookie,
-                    at_deadline,
-                });
-                draft.set_ending(DraftEnding::SetAside).await;
-                let saved = self.commit_content(file, step, target).await?;
                 file.draft
                     .as_ref()
                     .ok_or(Errno::IO)?
-                    .set_ending(ending)
-                    .await;
-                return Ok(self.rebase_on_draft(file, &saved, cookie));
+                    .renew_with(ending)
+                    .await?;
+                return Ok(file.attributes().content());
+            }
+            FileStep::EndDraft(ending) => return self.end_draft(node, file, ending).await,
+            FileStep::FindDraft => return self.find_draft(file).await,
+            FileStep::Append(_, Some(ending)) | FileStep::ReplaceDraft(ending) => {
+                return self.change_draft(file, step, ending).await;
             }
             FileStep::Append(_, None)
             | FileStep::Extend(_)
             | FileStep::Replace(_)
-            | FileStep::Merge(_) => self.commit_content(file, step, target).await?,
+            | FileStep::Merge(_) => {
+                let committed = self.commit_content(file, step, inode, None).await?;
+                self.take_commit(file, &committed).await;
+                committed
+            }
             FileStep::FetchCurrent => {
-                if turn.is_none() {
-                    *turn = Some(client.take_turn(inode).await?);
-                }
+                self.take_turn(file).await?;
                 return Ok(client.stat(inode).await?.content());
             }
-            FileStep::Join => return self.join_existing(node, file).await,
-            FileStep::Touch => {
-                let change = mtime_change(target.mtime.map_or(NewTime::Now, NewTime::At));
-                file.attributes = match client.set_attributes(inode, change).await {
-                    // An identity may truncate a file that it does not own.
-                    Err(ClientError::Refused(Refusal::Denied(_))) => client.stat(inode).await?,
-                    touched => touched?,
-                };
-                return Ok(file.attributes.content());
+            FileStep::TakeTurn => {
+                if !planted(MountBug::AppendTorn) {
+                    self.take_turn(file).await?;
+                }
+                return Ok(file.attributes().content());
             }
-            FileStep::Reload => client.stat(inode).await?,
+            FileStep::Join => return self.join_existing(node, file).await,
+            FileStep::Touch => return self.touch_empty(file).await,
+            FileStep::Reload => {
+                let current = client.stat(inode).await?;
+                file.attributes.lock().on_answer(&current);
+                current
+            }
+            FileStep::KeepOnHost => {
+                self.keep_on_host(file);
+                return Ok(file.attributes().content());
+            }
         };
-        let before = file.content.base.as_ref().map(|base| base.content());
-        // If another host has appended, the last cached page has zeros in place of its bytes.
-        let is_known = before.is_some_and(|before| before.version == stored.version)
-            && stored.size == file.core.size();
-        if !is_known && !matches!(step, FileStep::Replace(_)) {
-            file.outdates_pages = true;
-        }
-        file.attributes = stored;
-        let content = self.rebase_content(file, &stored, None);
+        let (content, is_mapped) = (
+            self.rebase_content(file, &stored, None),
+            node.pages.lock().is_mapped(),
+        );
         // The next dirty pages are compared with this version, also if another host edits it away.
-        if let Some(base) = file.content.base.as_ref().filter(|_| file.is_mapped) {
+        if let Some(base) = file.content.base.as_ref().filter(|_| is_mapped) {
             let _is_fetched_later = base.fetch_layout().await;
         }
         Ok(content)
+    }
+
+    async fn confirm_locks(&self, file: InodeId) -> FsResult<()> {
+        self.lock_leases.confirm_locks(file, WAIT_MAX).await
+    }
+
+    async fn take_turn(&self, file: &mut FileState) -> StepResult<()> {
+        if file.turn.is_none() {
+            file.turn = Some(self.mount.client.take_turn(file.inode()).await?);
+        }
+        Ok(())
+    }
+
+    /// Takes the attributes of a file that has got all of its content.
+    async fn take_commit(&self, file: &FileState, committed: &Attributes) {
+        let seen_time = file.attributes.lock().on_commit(committed);
+        if let Some(change) = seen_time.map(|time| mtime_change(NewTime::At(time)))
+            && let Err(error) = self
+                .mount
+                .client
+                .set_attributes(committed.inode, change)
+                .await
+        {
+            tracing::debug!(file = %committed.inode, %error, "a file keeps the time of its commit");
+        }
+    }
+
+    async fn touch_empty(&self, file: &FileState) -> StepResult<ContentStamp> {
+        let time = file.attributes.lock().fixed_time();
+        let change = mtime_change(time.map_or(NewTime::Now, NewTime::At));
+        let touched = match self.mount.client.set_attributes(file.inode(), change).await {
+            // An identity may truncate a file that it does not own.
+            Err(ClientError::Refused(Refusal::Denied(_))) => {
+                self.mount.client.stat(file.inode()).await?
+            }
+            touched => touched?,
+        };
+        self.take_commit(file, &touched).await;
+        Ok(touched.content())
+    }
+
+    async fn find_draft(&self, file: &mut FileState) -> StepResult<ContentStamp> {
+        let saved = file.content.base.as_ref().ok_or(Errno::IO)?;
+        let (mut holder, mut saved) = (saved.inode(), saved.content());
+        match self.mount.client.open_version(holder, saved.version).await {
+            // It was shown, and is a version of the file. An empty one may also be gone.
+            Err(ClientError::Refused(_)) => (holder, saved.version) = (file.inode(), holder),
+            set_aside_or_named => drop(set_aside_or_named?),
+        }
+        file.content.base = Some(self.mount.client.reader_for(holder, None, saved));
+        Ok(saved)
+    }
+
+    async fn change_draft(
+        &self,
+        file: &mut FileState,
+        step: &FileStep,
+        at_deadline: DraftEnding,
+    ) -> StepResult<ContentStamp> {
+        let draft = file.draft.as_ref().ok_or(Errno::IO)?;
+        let (inode, cookie) = (draft.saved.file, draft.saved.cookie);
+        draft.set_ending(DraftEnding::SetAside).await;
+        let access = Some(DraftAccess {
+            cookie,
+            at_deadline,
+        });
+        let saved = self.commit_content(file, step, inode, access).await?;
+        file.draft
+            .as_ref()
+            .ok_or(Errno::IO)?
+            .set_ending(at_deadline)
+            .await;
+        Ok(self.rebase_on_draft(file, &saved, cookie))
     }
 
     /// Makes the content of an inode the base.
@@ -257,7 +194,7 @@ impl FileSystem {
         let is_same =
             base.is_some_and(|base| (base.inode(), base.content()) == (of.inode, of.content()));
         if !is_same || cookie.is_some() || file.draft.is_some() {
-            file.content.base = Some(self.client.reader_for(of.inode, cookie, of.content()));
+            file.content.base = Some(self.mount.client.reader_for(of.inode, cookie, of.content()));
         }
         of.content()
     }
@@ -266,15 +203,24 @@ impl FileSystem {
         &self,
         file: &mut FileState,
         step: &FileStep,
-        target: CommitTarget<'_>,
+        inode: InodeId,
+        draft: Option<DraftAccess>,
     ) -> StepResult<Attributes> {
-        let client = &self.client;
+        let (client, own_inode) = (&self.mount.client, file.inode());
+        let mtime = file.attributes.lock().fixed_time();
+        let target = CommitTarget {
+            dir: file.place.dir,
+            file: inode,
+            draft,
+            turn: file.turn.as_ref(),
+            mtime,
+        };
         let base = file.content.base.clone();
         let (current, keep) = match step {
             FileStep::Append(range, _) => {
                 let bytes = file.content.read(&file.core, range.clone()).await?;
                 // A mount that has joined the file of another host has no base yet.
-                let version = file.attributes.version;
+                let version = file.attributes.lock().shown().version;
                 let base = base.map_or(ContentStamp { version, size: 0 }, |base| base.content());
                 return Ok(self.append_once(target, base, &bytes).await?);
             }
@@ -307,7 +253,7 @@ impl FileSystem {
                 .content
                 .upload_edit(&file.core, current.clone(), (client, target));
             if let Some(editor) = edit.await? {
-                self.confirm_locks(file.attributes.inode).await?; // a long upload may outlast them
+                self.confirm_locks(own_inode).await?; // a long upload may outlast them
                 match editor.commit(target, old.place.clone(), keep).await {
                     Err(ClientError::Refused(Refusal::Unsupported)) => {}
                     committed => return Ok(committed?),
@@ -318,7 +264,7 @@ impl FileSystem {
         file.content
             .upload_all(&file.core, current, &mut writer)
             .await?;
-        self.confirm_locks(file.attributes.inode).await?;
+        self.confirm_locks(own_inode).await?;
         Ok(writer.replace_content(target, old).await?)
     }
 
@@ -338,6 +284,7 @@ impl FileSystem {
             )
         };
         let failure = match self
+            .mount
             .client
             .with_timeout(APPEND_MAX)
             .append_to(target, bytes)
@@ -348,15 +295,18 @@ impl FileSystem {
             decided => return decided,
         };
         loop {
-            let search = self.client.may_have_appended(target.file, base, bytes);
+            let search = self
+                .mount
+                .client
+                .may_have_appended(target.file, base, bytes);
             let found = match search.await {
                 Ok(true) => {
                     tracing::warn!(file = %target.file, "the outcome of an append stays unknown");
-                    for node in self.files.nodes_of(target.file) {
+                    for node in self.nodes.nodes_of(target.file) {
                         self.handles
                             .lose_handles(|_, it| it.writes && it.node.id == node.id);
                     }
-                    self.client.stat(target.file).await
+                    self.mount.client.stat(target.file).await
                 }
                 Ok(false) => return Err(failure),
                 Err(error) => Err(error),
@@ -374,15 +324,19 @@ impl FileSystem {
         file: &mut FileState,
         at_deadline: DraftEnding,
     ) -> StepResult<ContentStamp> {
-        let (client, place) = (&self.client, file.place.clone());
-        let mut replaces = (!file.core.is_new()).then_some(file.attributes.inode);
+        let (client, place) = (&self.mount.client, file.place.clone());
+        let mut replaces = (!file.core.is_new()).then_some(file.inode());
         if planted(MountBug::EditMakesInode) && replaces.take().is_some() {
             client.unlink(place.dir, &place.name, None).await?;
         }
         let near = replaces.unwrap_or(place.dir);
-        let mut attributes = NewAttributes::copy_of(&file.attributes);
-        attributes.mtime = node.chosen_time(file);
-        let ctime = attributes.mtime.map(|_| file.attributes.ctime);
+        let mtime = file.attributes.lock().fixed_time();
+        let shown = file.attributes();
+        let attributes = NewAttributes {
+            mtime,
+            ..NewAttributes::copy_of(&shown)
+        };
+        let ctime = mtime.map(|_| shown.ctime);
         let fresh = || client.create_content(place.dir, near);
         file.content
             .inode
@@ -393,7 +347,8 @@ impl FileSystem {
             replaces,
             at_deadline,
         };
-        let (mut spare, mut own, first_save) = (fresh(), None, self.recalls.mark_save());
+        let (mut spare, mut own) = (fresh(), None);
+        let first_save = (Instant::now(), self.delegations.recalls.received());
         let saved = async {
             let (content, inode) = match file.content.sealed_stream(&file.core, near).await? {
                 Some(both) => both,
@@ -425,8 +380,7 @@ impl FileSystem {
         file.content.inode = inode.filter(|_| saved.is_err() && is_usable);
         let (draft, saved) = saved?;
         if replaces.is_none() {
-            self.become_inode(node, file, saved.inode);
-            file.attributes.created = saved.created; // its directory has this time now
+            self.move_node(node, file, saved.inode);
         }
         let cookie = draft.cookie;
         file.draft
@@ -441,9 +395,9 @@ impl FileSystem {
         saved: &Attributes,
         cookie: Cookie,
     ) -> ContentStamp {
-        (file.attributes.mtime, file.attributes.ctime) = (saved.mtime, saved.ctime);
+        file.attributes.lock().on_saved(saved);
         if let Some(draft) = &mut file.draft {
-            draft.note_save(&self.recalls);
+            draft.note_save(&self.delegations.recalls);
         }
         self.rebase_content(file, saved, Some(cookie))
     }
@@ -455,14 +409,19 @@ impl FileSystem {
         ending: DraftEnding,
     ) -> StepResult<ContentStamp> {
         let draft = file.draft.as_ref().ok_or(Errno::IO)?;
-        let is_late = ending == DraftEnding::Show && draft.is_shown_late(&self.recalls);
-        if is_late && node.chosen_time(file).is_none() {
+        let is_late = ending == DraftEnding::Show && draft.is_shown_late(&self.delegations.recalls);
+        if is_late && file.attributes.lock().fixed_time().is_none() {
             let touch = mtime_change(NewTime::Now);
             // The next request finds out what is wrong.
-            let _ = self.client.set_attributes(draft.saved.file, touch).await;
+            let _ = self
+                .mount
+                .client
+                .set_attributes(draft.saved.file, touch)
+                .await;
         }
         // No program waits for the last close, so it can share the commit of the next change.
-        let may_defer = ending == DraftEnding::Show && draft.is_unrecalled(&self.recalls);
+        let may_defer =
+            ending == DraftEnding::Show && draft.is_unrecalled(&self.delegations.recalls);
         let wanted = file
             .closing
             .as_ref()
@@ -471,12 +430,12 @@ impl FileSystem {
         let ended = draft.end_with(ending, wanted).await?;
         match ending {
             DraftEnding::Show => {
-                self.become_inode(node, file, ended.inode);
-                file.attributes = ended;
+                self.move_node(node, file, ended.inode);
+                self.take_commit(file, &ended).await;
             }
             DraftEnding::SetAside if file.core.is_abandoning_draft() && ended.size > 0 => {
                 metrics::add_to(|all| &all.set_aside, 1);
-                let path = format!("{}/{}", self.path_of(file.place.dir), file.place.name);
+                let path = self.mount.path_of_name(&file.place);
                 let replace = if file.core.is_new() { "" } else { " --replace" };
                 tracing::warn!(
                     bytes = ended.size,
@@ -495,7 +454,7 @@ impl FileSystem {
         file: &mut FileState,
     ) -> StepResult<ContentStamp> {
         let place = file.place.clone();
-        let found = match self.client.find_occupant(place).await {
+        let found = match self.mount.client.find_occupant(place).await {
             Err(error) if error.is_not_found() => {
                 return Err(ClientError::Refused(Refusal::Changed).into());
             }
@@ -505,7 +464,7 @@ impl FileSystem {
             return Err(Errno::EXIST.into());
         }
         // The kernel has only checked the right to create the name.
-        let acl = self.client.fetch_acl(&found, AclKind::Access).await?;
+        let acl = self.mount.client.fetch_acl(&found, AclKind::Access).await?;
         let ownership = Ownership::from(&found).with_acl(&acl.0);
         if !file
             .creators
@@ -514,35 +473,21 @@ impl FileSystem {
         {
             return Err(Errno::ACCES.into());
         }
-        self.become_inode(node, file, found.inode);
-        file.attributes = Attributes {
-            mtime: file.attributes.mtime,
-            ..found
-        };
+        self.move_node(node, file, found.inode);
+        file.attributes.lock().on_answer(&found);
         Ok(found.content())
     }
 
-    fn become_inode(&self, node: &Arc<FileNode>, file: &mut FileState, inode: InodeId) {
-        if std::mem::replace(&mut file.attributes.inode, inode) != inode {
-            self.files.move_node(node, inode);
-        }
-    }
-
-    /// Makes the kernel drop the pages of a node if they are of other content. That waits for reads
-    /// under way, so the caller must not lock the file, nor be answering a read or write of it.
-    pub(crate) async fn drop_outdated_pages(&self, node: &FileNode) {
-        let _dropping = node.dropping_pages.lock().await;
-        let is_outdated = std::mem::take(&mut node.view.lock().is_outdated);
-        if is_outdated && !planted(MountBug::PagesKept) {
-            self.drop_pages(node.id, 0..0).await;
-            let view = &mut *node.view.lock();
-            view.earlier_base.take_if(|_| !view.is_outdated);
+    /// The file is about to take the attributes of this inode.
+    fn move_node(&self, node: &Arc<FileNode>, file: &FileState, inode: InodeId) {
+        if file.inode() != inode {
+            self.nodes.move_node(node, inode);
         }
     }
 }
 
 /// What the result of a step means, and the error for a program if the mount gives up.
-fn classify_result(
+pub(super) fn classify_result(
     executed: StepResult<ContentStamp>,
     step: &FileStep,
     has_draft: bool,

@@ -14,9 +14,8 @@ use eggs_client::{FileReader, boot_time};
 use eggs_proto::shard::{LockRange, SetLocks};
 use eggs_proto::{Attributes, InodeId, LOCK_LEASE_MS, OPEN_NOTICE_MS};
 
-use super::ownership::with_ownership;
+use super::OpenFiles;
 use crate::bugs::{MountBug, planted};
-use crate::file_system::FileSystem;
 use crate::files::node::{FileNode, FileState, NodeView};
 use crate::kernel::attr::{SeenAttributes, to_node};
 use crate::kernel::errno::{Errno, FsResult};
@@ -37,32 +36,29 @@ pub(crate) struct FileWatch {
     guarded: Option<(InodeId, InodeId)>,
 }
 
-impl FileSystem {
+impl OpenFiles {
     /// Returns true if the readers of a file follow it to this content. NFS clients know a file by
     /// its node, so it cannot get a second one for a replacement.
-    pub(super) fn continues(&self, own: &Attributes, current: &Attributes) -> bool {
-        own.generation == current.generation || self.settings.gateway
+    pub(crate) fn continues(&self, own: &Attributes, current: &Attributes) -> bool {
+        own.generation == current.generation || self.mount.settings.gateway
     }
 
     /// The attributes of an open file, after it has followed what the cluster has just shown.
-    pub(super) async fn open_attributes(
+    pub(crate) async fn open_attributes(
         self: &Arc<Self>,
         node: &Arc<FileNode>,
         current: Attributes,
     ) -> FsResult<SeenAttributes> {
-        self.follow_ownership(node, &current).await?;
+        self.follow_status(node, &current).await?;
         let view = node.view.lock().clone();
         let is_current = view.following == Some(current.content());
-        let attributes = match (view.stored, view.attributes) {
+        let attributes = match (&view.stored, view.attributes()) {
             (Some(_), _) if is_current => current,
             (None, Some(own)) if is_current || view.following.is_none() => own,
             (_, _) => {
                 let mut file = node.lock().await?;
                 self.follow_cluster(node, &mut file, current).await?;
-                Attributes {
-                    links: current.links,
-                    ..file.attributes
-                }
+                file.attributes()
             }
         };
         Ok(
@@ -74,7 +70,7 @@ impl FileSystem {
     }
 
     /// Lets a file follow attributes that the mount may have got before it has locked the file.
-    pub(super) async fn follow_cluster(
+    pub(crate) async fn follow_cluster(
         self: &Arc<Self>,
         node: &Arc<FileNode>,
         file: &mut FileState,
@@ -83,27 +79,27 @@ impl FileSystem {
         let Some(base) = file.core.following_base() else {
             return Ok(());
         };
-        if current.version != base.version && self.continues(&file.attributes, &current) {
-            current = self.stat_inode(file.attributes.inode).await?;
+        if current.version != base.version && self.continues(&file.attributes(), &current) {
+            current = self.mount.client.stat(file.inode()).await?;
         }
         if current.version != base.version || current.size > base.size {
             let (inode, content) = (current.inode, current.content());
-            let reader = self.client.reader_for(inode, None, content);
+            let reader = self.mount.client.reader_for(inode, None, content);
             self.adopt_base(node, file, current, reader);
         }
         Ok(())
     }
 
     /// Another host has edited the base away. Fails with `ESTALE` if it has replaced the file.
-    pub(super) async fn follow_edit(
+    pub(crate) async fn follow_edit(
         self: &Arc<Self>,
         node: &Arc<FileNode>,
         file: &mut FileState,
         offset: u64,
     ) -> FsResult<()> {
-        let inode = file.attributes.inode;
-        let reader = self.client.open_at(inode, offset).await?;
-        let current = self.stat_inode(inode).await?;
+        let inode = file.inode();
+        let reader = self.mount.client.open_at(inode, offset).await?;
+        let current = self.mount.client.stat(inode).await?;
         if file.core.following_base() == Some(reader.content()) {
             file.content.base = Some(reader);
             return Ok(());
@@ -121,25 +117,18 @@ impl FileSystem {
         reader: Arc<FileReader>,
     ) -> bool {
         let content = reader.content();
-        let continues = self.continues(&file.attributes, &current);
+        let continues = self.continues(&file.attributes(), &current);
         if !continues || !file.core.follow_content(content) {
             return false;
         }
         let earlier = file.content.base.replace(reader);
-        let own = file.attributes;
-        file.attributes = with_ownership(current, &own); // `follow_ownership` changes those
-        file.attributes.version = content.version;
-        if file.core.unsaved().is_some() {
-            (file.attributes.mtime, file.attributes.ctime) =
-                (own.mtime, own.ctime.max(current.ctime));
-        }
-        (file.counted_bytes, file.outdates_pages) = (content.size, true);
-        let mut view = node.view.lock();
-        view.earlier_base = view.earlier_base.take().or(earlier);
-        drop(view);
-        node.update_view(file);
-        let (fs, node) = (self.clone(), node.clone());
-        tokio::spawn(async move { fs.drop_outdated_pages(&node).await });
+        let version = content.version;
+        file.attributes
+            .lock()
+            .follow_content(&Attributes { version, ..current });
+        file.counted_bytes = content.size;
+        node.update_view_with(file, |pages| pages.on_foreign_content(earlier));
+        self.drop_outdated_pages_soon(node);
         true
     }
 
@@ -148,16 +137,16 @@ impl FileSystem {
         if self.is_watching.swap(true, Ordering::AcqRel) {
             return;
         }
-        let fs = self.clone();
+        let files = self.clone();
         tokio::spawn(async move {
             loop {
                 tokio::time::sleep(LOOK_PAUSE).await;
-                fs.is_watching.store(false, Ordering::SeqCst);
-                let nodes = fs.files.all_nodes();
-                if nodes.is_empty() || fs.is_watching.swap(true, Ordering::SeqCst) {
+                files.is_watching.store(false, Ordering::SeqCst);
+                let nodes = files.nodes.all_nodes();
+                if nodes.is_empty() || files.is_watching.swap(true, Ordering::SeqCst) {
                     return;
                 }
-                nodes.into_iter().for_each(|node| fs.look_at_file(node));
+                nodes.into_iter().for_each(|node| files.look_at_file(node));
             }
         });
     }
@@ -165,7 +154,7 @@ impl FileSystem {
     fn look_at_file(self: &Arc<Self>, node: Arc<FileNode>) {
         let (inode, opened) = {
             let view = node.view.lock();
-            (view.attributes.map(|own| own.inode), view.opened)
+            (view.attributes().map(|own| own.inode), view.opened)
         };
         let (Some(inode), Ok(mut watch)) = (inode, node.watch.clone().try_lock_owned()) else {
             return;
@@ -173,13 +162,15 @@ impl FileSystem {
         if inode.is_read_only() || boot_time() < opened + LOOK_PAUSE / 2 {
             return;
         }
-        let fs = self.clone();
+        let files = self.clone();
         tokio::spawn(async move {
             // After a failure, the next look follows.
-            if node.view.lock().is_shown
-                && let Ok(current) = fs.client.stat(inode).await
+            if node
+                .shared_attributes()
+                .is_some_and(|own| own.lock().is_shown())
+                && let Ok(current) = files.mount.client.stat(inode).await
             {
-                let _ = fs.open_attributes(&node, current).await;
+                let _ = files.open_attributes(&node, current).await;
                 // The lock has to name the version that a reader keeps.
                 let kept = node.view.lock().following.map(|base| base.version);
                 if let (Some(kept), Some((_, guarded))) = (kept, watch.guarded)
@@ -190,7 +181,7 @@ impl FileSystem {
                 }
             }
             if watch.next_guard <= boot_time() && !planted(MountBug::OpenFileUnguarded) {
-                let guarded = fs.guard_file(&node, inode, &mut watch).await;
+                let guarded = files.guard_file(&node, inode, &mut watch).await;
                 watch.next_guard = boot_time() + guarded.map_or(RETENTION_PAUSE, |()| RENEW_PAUSE);
             }
         });
@@ -203,10 +194,10 @@ impl FileSystem {
         file: InodeId,
         watch: &mut FileWatch,
     ) -> Option<()> {
-        self.files.get(node.id)?;
+        self.nodes.get(node.id)?;
         let NodeView { dir, opened, .. } = *node.view.lock();
-        let dir = self.last_dir(node.id).or(dir)?;
-        let retention = self.client.policies(dir).await.ok()?.retention;
+        let dir = self.mount.last_dir(node.id).or(dir)?;
+        let retention = self.mount.client.policies(dir).await.ok()?.retention;
         let open_ms = boot_time().saturating_sub(opened).as_millis() + u128::from(OPEN_NOTICE_MS);
         let is_short = retention
             .keep_ms
@@ -219,7 +210,7 @@ impl FileSystem {
     }
 
     /// The last handle of a file is gone, so the collector may take it.
-    pub(super) async fn stop_guarding(&self, node: &FileNode) {
+    pub(crate) async fn stop_guarding(&self, node: &FileNode) {
         let guarded = node.watch.lock().await.guarded.take();
         if let Some((file, _)) = guarded {
             let _expires = self.set_open_locks(node, file, Vec::new()).await;
@@ -234,10 +225,10 @@ impl FileSystem {
     ) -> Option<()> {
         let request = SetLocks {
             file,
-            client: self.locks.client ^ node.id.0, // apart from the locks of programs
+            client: self.lock_client ^ node.id.0, // apart from the locks of programs
             continues: false,
             locks,
         };
-        self.client.set_locks(request).await.ok().map(drop)
+        self.mount.client.set_locks(request).await.ok().map(drop)
     }
 }

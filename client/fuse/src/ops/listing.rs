@@ -6,19 +6,19 @@
 //!
 //! Files that only this mount knows are merged in at their places.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use eggs_client::Page;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::DirectoryCursor;
-use eggs_proto::{InodeId, InodeKind, Name, NameHash};
+use eggs_proto::{InodeId, InodeKind, NameHash};
 use futures::future::OptionFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use crate::file_system::FileSystem;
 use crate::kernel::attr::{SeenAttributes, to_node};
 use crate::kernel::errno::{Errno, FsResult};
+use crate::tables::listings::ListingCursor;
 
 /// Entries fetched at once.
 const FETCH: u32 = 1000;
@@ -27,18 +27,6 @@ const STATS_IN_FLIGHT: usize = 16;
 const AFTER_DOT: u64 = 1;
 /// Offset after `..`.
 const AFTER_DOTS: u64 = 2;
-
-/// How far a handle has read its directory.
-#[derive(Default)]
-pub(crate) struct ListingCursor {
-    /// Offset of the entry before the first buffered one.
-    position: u64,
-    /// With their modes, or 0 for files that were moved here from another directory.
-    buffered: BTreeMap<(NameHash, Name), (InodeId, u32)>,
-    /// The position of the next page.
-    after: Option<DirectoryCursor>,
-    finished: bool,
-}
 
 #[derive(Clone, Copy)]
 pub(crate) struct ListedEntry<'a> {
@@ -52,10 +40,10 @@ pub(crate) struct ListedEntry<'a> {
 impl FileSystem {
     /// What a lookup of a listed name would return, if that needs no request and no open file.
     pub(crate) fn leased_entry(&self, place: &EntryName, inode: InodeId) -> Option<SeenAttributes> {
-        let is_closed = self.files.nodes_of(inode).is_empty()
-            && self.files.new_count(inode) == 0
-            && self.files.new_file_at(place).is_none();
-        let leased = self.client.leased_entry(place.dir, &place.name);
+        let is_closed = self.files.nodes.nodes_of(inode).is_empty()
+            && self.files.nodes.new_count(inode) == 0
+            && self.files.nodes.new_file_at(place).is_none();
+        let leased = self.mount.client.leased_entry(place.dir, &place.name);
         leased
             .filter(|it| is_closed && it.inode == inode)
             .map(SeenAttributes::closed)
@@ -78,9 +66,9 @@ impl FileSystem {
             })
         };
         let mut has_entries = false;
-        let cursor = Arc::clone(self.handles.directories.lock().entry(handle).or_default());
+        let cursor = Arc::clone(self.listings.lock().entry(handle).or_default());
         let mut cursor = cursor.lock().await;
-        let parent = self.last_dir(to_node(dir)).unwrap_or(dir);
+        let parent = self.mount.last_dir(to_node(dir)).unwrap_or(dir);
         for (name, inode, next) in [(".", dir, AFTER_DOT), ("..", parent, AFTER_DOTS)] {
             if offset < next && !fits(name.as_bytes(), inode, 0, next) {
                 return Ok(());
@@ -115,21 +103,22 @@ impl FileSystem {
     /// The first page is all of a small directory.
     async fn fetch_page(&self, dir: InodeId, cursor: &mut ListingCursor) -> FsResult<()> {
         // Taken first: a file that is queued or shown meanwhile is in one of the two.
-        let new_files = self.files.map_new_files(dir, |name, node| {
-            Some((name.clone(), node.view.lock().attributes?))
-        });
+        let new_files = self
+            .files
+            .nodes
+            .map_new_files(dir, |name, node| Some((name.clone(), node.attributes()?)));
 
         let from = cursor.after.clone();
-        let leased = OptionFuture::from(from.is_none().then(|| self.client.list_leased(dir)));
+        let leased = OptionFuture::from(from.is_none().then(|| self.mount.client.list_leased(dir)));
         let page = match leased.await.flatten() {
             Some(entries) => {
-                self.lease_subdirectories(dir, &entries).await;
+                self.walks.lease_subdirectories(dir, &entries).await;
                 Page {
                     entries,
                     more: false,
                 }
             }
-            None => self.client.list(dir, from.clone(), FETCH).await?,
+            None => self.mount.client.list(dir, from.clone(), FETCH).await?,
         };
         let after = page.cursor().or(from.clone());
         let stored = stream::iter(page.entries).map(|it| async move {

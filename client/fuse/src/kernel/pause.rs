@@ -1,10 +1,17 @@
 //! Stops the thread that reads requests, so that further ones wait in the kernel.
 
+use eggs_open_file::HeldLock;
 use parking_lot::{Condvar, Mutex};
+use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::LockWaiter;
+/// A request for a lock that is not answered yet.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct LockWaiter {
+    pub(crate) request: u64,
+    pub(crate) lock: HeldLock,
+}
 
 /// What the requests of a mount have to know about a handover.
 #[derive(Default)]
@@ -16,8 +23,6 @@ pub(crate) struct MountPause {
     pub(crate) waiters: Mutex<Vec<LockWaiter>>,
     /// The requests that still wait for a lock.
     pub(crate) lock_waits: TaskTracker,
-    /// The notifications that may wait for a request which the mount has not read.
-    pub(crate) page_drops: TaskTracker,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -39,12 +44,12 @@ impl MountPause {
     }
 
     /// Lets that thread read up to the next marker, and no further.
-    pub(super) fn stop_at_marker(&self) {
+    pub(crate) fn stop_at_marker(&self) {
         *self.reading.lock() = ReadingState::StopsAtMarker;
         self.resumed.notify_all();
     }
 
-    pub(super) fn is_stopped(&self) -> bool {
+    pub(crate) fn is_stopped(&self) -> bool {
         *self.reading.lock() == ReadingState::Stopped
     }
 }

@@ -11,10 +11,10 @@ use parking_lot::Mutex;
 use crate::delegations::HeldDelegation;
 use crate::files::node::FileNode;
 use crate::kernel::attr::{NODES_MAX, further_node};
-use crate::takeover::Ledger;
+use crate::ledger::Ledger;
 
 #[derive(Default)]
-pub(crate) struct OpenFiles(Mutex<FileTables>);
+pub(crate) struct NodeTable(Mutex<FileTables>);
 
 #[derive(Default)]
 struct FileTables {
@@ -31,7 +31,7 @@ struct UsedNode {
     users: u32,
 }
 
-impl OpenFiles {
+impl NodeTable {
     /// Counts a user of a node. It refers to `inode` if it is not open yet.
     pub(crate) fn acquire_node(&self, id: INodeNo, inode: InodeId, log: &Ledger) -> Arc<FileNode> {
         let tables = &mut *self.0.lock();
@@ -154,7 +154,7 @@ impl OpenFiles {
 
     /// When the latest new file of a directory was created.
     pub(crate) fn last_creation(&self, dir: InodeId) -> Option<FileTime> {
-        let times = self.map_new_files(dir, |_, node| Some(node.view.lock().attributes?.created));
+        let times = self.map_new_files(dir, |_, node| Some(node.attributes()?.created));
         times.into_iter().max()
     }
 

@@ -1,16 +1,18 @@
-//! Open files and directories by the number that the kernel carries for us.
+//! Open files by the number that the kernel carries for us.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use fuser::INodeNo;
 use parking_lot::Mutex;
 
+use crate::files::OpenFiles;
 use crate::files::node::FileNode;
 use crate::files::reading::HandleReader;
+use crate::kernel::attr::to_inode;
 use crate::kernel::errno::{Errno, FsResult};
-use crate::tables::directory::ListingCursor;
-use crate::takeover::{HandleRecord, HandleStanding, Ledger, LedgerKey, LedgerRecord};
+use crate::ledger::{HandleRecord, HandleStanding, Ledger, LedgerKey, LedgerRecord};
 
 /// Each daemon of a mount has 2 to the power of this many numbers.
 const NUMBER_BITS: u32 = 44;
@@ -50,9 +52,10 @@ impl FileHandle {
 
     /// The handle no longer counts as a reader or writer of its node.
     pub(crate) fn leave_node(&self) {
-        let mut view = self.node.view.lock();
-        view.writers -= u32::from(self.writes);
-        view.readers -= u32::from(!self.writes);
+        match self.writes {
+            true => self.node.view.lock().writers -= 1,
+            false => self.node.pages.lock().remove_reader(),
+        }
     }
 
     fn to_record(&self, number: u64, standing: HandleStanding) -> LedgerRecord {
@@ -70,8 +73,6 @@ impl FileHandle {
 pub(crate) struct HandleTable {
     next: AtomicU64,
     files: Mutex<HashMap<u64, Arc<FileHandle>>>,
-    /// A listing continues by its offset alone, so no daemon has to hand these over.
-    pub(crate) directories: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<ListingCursor>>>>,
     ledger: Ledger,
 }
 
@@ -91,10 +92,10 @@ impl HandleTable {
 
     /// Adds or replaces the handle of a file.
     pub(crate) fn put_file(&self, number: u64, open: FileHandle, after_crash: HandleStanding) {
-        let mut view = open.node.view.lock();
-        view.writers += u32::from(open.writes);
-        view.readers += u32::from(!open.writes);
-        drop(view);
+        match open.writes {
+            true => open.node.view.lock().writers += 1,
+            false => open.node.pages.lock().add_reader(),
+        }
         let replaced = self.files.lock().insert(number, Arc::new(open));
         replaced.inspect(|old| old.leave_node());
         self.record_standing(number, after_crash);
@@ -134,5 +135,40 @@ impl HandleTable {
     pub(crate) fn remove_file(&self, number: u64) -> Option<Arc<FileHandle>> {
         self.ledger.remove(LedgerKey::Handle(number));
         self.files.lock().remove(&number)
+    }
+}
+
+impl OpenFiles {
+    /// Refuses a node whose content or name was lost in a crash. With `ESTALE` the kernel looks the
+    /// path up again, and gets a good node.
+    pub(crate) fn refuse_lost(&self, id: INodeNo) -> FsResult<()> {
+        let is_lost = match self.nodes.get(id) {
+            Some(node) => node.view.lock().lost.is_some(),
+            None => !to_inode(id)?.is_directory() && self.mount.names.lock().was_forgotten(id),
+        };
+        if is_lost { Err(Errno::STALE) } else { Ok(()) }
+    }
+
+    /// An open file that is about to be read or changed. A dormant writer becomes a writer again.
+    pub(crate) async fn use_handle(self: &Arc<Self>, number: u64) -> FsResult<Arc<FileHandle>> {
+        let open = self.handles.file(number)?;
+        let HandleStanding::Dormant(access) = open.standing else {
+            return Ok(open);
+        };
+        let mut file = open.node.lock().await?;
+        if !file.core.has_handle(number) {
+            file.core.on_open(number, access);
+            let mut woken = FileHandle::new(open.node.clone(), open.opener);
+            woken.writes = true;
+            self.handles.put_file(number, woken, open.standing);
+        }
+        drop(self.settle_file(&open.node, file).await?);
+        self.handles.file(number)
+    }
+
+    /// The node of an open file that is about to be changed.
+    pub(crate) async fn node_to_change(self: &Arc<Self>, number: u64) -> FsResult<Arc<FileNode>> {
+        let open = self.use_handle(number).await?;
+        open.writes.then(|| open.node.clone()).ok_or(Errno::IO)
     }
 }

@@ -3,6 +3,8 @@
 //! It is a file in memory with one record in each slot. A slot lies within one page and is written
 //! by one system call, so a killed daemon leaves no half record.
 
+mod records;
+
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
@@ -13,8 +15,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use rustix::fs::{MemfdFlags, memfd_create};
 
-use super::DescriptorStore;
-use super::records::{LEDGER_FORMAT, LedgerKey, LedgerRecord, MountHeader};
+pub(crate) use self::records::{
+    HandleRecord, HandleStanding, KernelOffer, LEDGER_FORMAT, LedgerKey, LedgerRecord, MountHeader,
+    NodeRecord, StoredContent, WritersEnding,
+};
 
 /// Room for the largest record, which has one name. Slot 0 has only the format.
 const SLOT_BYTES: usize = 512;
@@ -33,23 +37,15 @@ struct LedgerFile {
 }
 
 impl Ledger {
-    /// The ledger of a new mount, if a supervisor can keep it.
-    pub fn for_new_mount() -> io::Result<Self> {
-        if DescriptorStore::exists() {
-            Self::create()
-        } else {
-            Ok(Self::default())
-        }
-    }
-
-    fn create() -> io::Result<Self> {
+    /// An empty ledger, for a mount whose supervisor can keep it.
+    pub fn create() -> io::Result<Self> {
         let file = File::from(memfd_create("eggsfuse-ledger", MemfdFlags::CLOEXEC)?);
         file.write_all_at(&LEDGER_FORMAT.to_le_bytes(), 0)?;
         Self::load(file)
     }
 
     /// Reads the ledger of an earlier daemon, and continues it.
-    pub(super) fn load(file: File) -> io::Result<Self> {
+    pub(crate) fn load(file: File) -> io::Result<Self> {
         let mut bytes = vec![0; usize::try_from(file.metadata()?.len()).map_err(io::Error::other)?];
         file.read_exact_at(&mut bytes, 0)?;
         if !bytes.starts_with(&LEDGER_FORMAT.to_le_bytes()) {
@@ -102,7 +98,7 @@ impl Ledger {
         }
     }
 
-    pub(super) fn records(&self) -> Vec<LedgerRecord> {
+    pub(crate) fn records(&self) -> Vec<LedgerRecord> {
         let Some(ledger) = &self.0 else {
             return Vec::new();
         };
@@ -140,7 +136,6 @@ impl LedgerFile {
 mod tests {
     use eggs_proto::{InodeId, NAME_BYTES_MAX};
 
-    use super::super::records::{NodeRecord, StoredContent, WritersEnding};
     use super::*;
 
     fn reload(ledger: &Ledger) -> io::Result<Ledger> {

@@ -8,13 +8,15 @@ use anyhow::Context;
 use eggs_client::Client;
 use fuser::InitFlags;
 
-use super::records::LedgerRecord;
-use super::{DescriptorStore, Ledger, MountHeader, StateFile, UnansweredRequests};
-use crate::file_system::{FileSystem, MountSettings};
+use super::{DescriptorStore, UnansweredRequests};
+use crate::file_system::FileSystem;
 use crate::kernel::device::FuseDevice;
 use crate::kernel::link::KernelLink;
+use crate::ledger::{Ledger, LedgerRecord, MountHeader};
 use crate::mount::point::abort_mount;
 use crate::mount::{Mount, MountPlan};
+use crate::settings::MountSettings;
+use crate::takeover::StateFile;
 
 /// The names in the store. That of the device ends with the generation that has opened it.
 const DEVICE_NAME: &str = "fuse-";
@@ -137,13 +139,13 @@ impl EarlierMount {
             }
         };
         fs.set_kernel(KernelLink::new(&self.device, &plan.point)?);
-        fs.restore(state.ok(), &self.state_file).await;
+        fs.takeover.restore(state.ok(), &self.state_file).await;
         self.state_file.erase()?;
         let offer = self.header.offer;
         let mut mount = Mount::serve(fs.clone(), plan, &self.device, offer, unanswered)?;
         (mount.store, mount.state_file) = (self.store, Some(self.state_file));
         mount.device = self.header.device;
-        tokio::spawn(fs.drop_inherited_pages());
+        tokio::spawn(fs.takeover.clone().drop_inherited_pages());
         Ok(mount)
     }
 

@@ -1,0 +1,430 @@
+//! `flock(2)` and the record locks of `fcntl(2)`, between all hosts (ADR 68).
+//!
+//! **Invariant:** the shard has granted what the table of a file holds. The mount shows its changes
+//! before it gives up an exclusive lock, and fetches the current content after it has got a lock.
+//!
+//! **Invariant:** while a renewal is overdue, the mount begins no store that overwrites the file.
+//! Shards do not check locks, so a store that has begun may still complete.
+
+mod table;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use eggs_client::ClientError;
+use eggs_open_file::{FileLocks, HeldLock, LockRequest, OpenFile, TableOwner};
+use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks};
+use eggs_proto::{InodeId, LOCK_RENEW_MS, Refusal};
+use futures::FutureExt as _;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use self::table::{LockTable, LockedRanges};
+use crate::bugs::{MountBug, planted};
+use crate::context::MountContext;
+use crate::files::OpenFiles;
+use crate::files::node::FileNode;
+use crate::kernel::errno::{Errno, FsResult};
+use crate::kernel::interrupts::InterruptWatch;
+use crate::kernel::pause::MountPause;
+use crate::ledger::{LedgerKey, LedgerRecord};
+use crate::tables::lock_leases::LockLease;
+
+/// The first pause between two attempts to get a lock that another host has. Pauses double.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(64);
+/// `close` returns before the mount ends the `flock` of the file. So a process that does not want
+/// to wait still gives the holder's mount this much time.
+const CLOSE_DELAY: Duration = Duration::from_millis(50);
+/// The pause between two attempts of an overdue renewal.
+const OVERDUE_PAUSE: Duration = Duration::from_secs(1);
+
+/// The locks that the processes of one mount hold or want.
+pub(crate) struct MountLocks {
+    mount: Arc<MountContext>,
+    files: Arc<OpenFiles>,
+    pause: Arc<MountPause>,
+    table: LockTable,
+    freed: Notify,
+}
+
+fn file_of(node: &FileNode) -> FsResult<InodeId> {
+    let view = node.view.lock();
+    let inode = view.attributes().map(|attributes| attributes.inode);
+    inode.or(view.lost).ok_or(Errno::BADF)
+}
+
+impl MountLocks {
+    pub(crate) fn new(
+        mount: Arc<MountContext>,
+        files: Arc<OpenFiles>,
+        pause: Arc<MountPause>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            mount,
+            files,
+            pause,
+            table: LockTable::default(),
+            freed: Notify::new(),
+        })
+    }
+
+    /// Takes or ends a lock. With `signal`, waits for the lock until that comes, or until the next
+    /// daemon has to: [`Errno::HANDED_OVER`].
+    pub(crate) async fn set_lock(
+        self: &Arc<Self>,
+        handle: u64,
+        request: LockRequest,
+        signal: Option<InterruptWatch>,
+    ) -> FsResult<()> {
+        let open = self.files.handles.any_file(handle)?;
+        let node = &open.node;
+        let LockRequest::Take(wanted) = request else {
+            return self.unlock(node, request).await.and(open.check_intact());
+        };
+        open.check_intact()?;
+        drop(
+            self.files
+                .settle_after(node, OpenFile::prepare_lock)
+                .await?,
+        );
+        if !self.change_locks(node, request).await? {
+            self.wait_for_lock(node, wanted, signal).await?;
+        }
+        if let Err(errno) = self.refresh_after_lock(node).await {
+            let undo = LockRequest::End(wanted.owner, wanted.range);
+            let _is_logged = self.unlock(node, undo).await;
+            return Err(errno);
+        }
+        self.files.drop_outdated_pages(node).await;
+        Ok(())
+    }
+
+    /// The holder of a lock sees what the last one has written, and whether it has removed the
+    /// file.
+    async fn refresh_after_lock(self: &Arc<Self>, node: &Arc<FileNode>) -> FsResult<()> {
+        let file = self
+            .files
+            .settle_after(node, OpenFile::request_refresh)
+            .await?;
+        if file.core.differs_from_cluster() && !file.keeps_attributes() {
+            drop(file);
+            self.files.refresh_status(node).await?;
+        }
+        Ok(())
+    }
+
+    async fn wait_for_lock(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        wanted: HeldLock,
+        signal: Option<InterruptWatch>,
+    ) -> FsResult<()> {
+        let is_flock = wanted.range.space == LockSpace::Flock;
+        if is_flock {
+            // As in Linux, the earlier lock ends, so that two conversions cannot wait for each
+            // other.
+            self.unlock(node, LockRequest::End(wanted.owner, wanted.range))
+                .await?;
+        }
+        let (began, mut pause, waits) = (Instant::now(), PAUSE_MIN, signal.is_some());
+        eggs_trace::expect_waiting();
+        let _counted = waits.then(|| self.pause.lock_waits.token());
+        let signal = signal
+            .as_ref()
+            .map(|it| it.signal.clone())
+            .unwrap_or_default();
+        while waits || (is_flock && began.elapsed() < CLOSE_DELAY) {
+            tokio::select! {
+                biased;
+                () = signal.cancelled() => return Err(Errno::INTR),
+                () = self.pause.ends_waits.cancelled(), if waits => return Err(Errno::HANDED_OVER),
+                () = self.freed.notified() => {}
+                () = tokio::time::sleep(pause) => pause = PAUSE_MAX.min(2 * pause),
+            }
+            // Test first: unlike taking the lock, that needs no Raft commit.
+            if self.test_lock(&wanted).await?.is_none()
+                && self.change_locks(node, LockRequest::Take(wanted)).await?
+            {
+                return Ok(());
+            }
+        }
+        Err(Errno(libc::EWOULDBLOCK))
+    }
+
+    /// A lock that is in the way: `F_GETLK`. One of another host has the process number 0.
+    pub(crate) async fn test_lock(&self, wanted: &HeldLock) -> FsResult<Option<HeldLock>> {
+        let file = file_of(&self.files.handles.file(wanted.handle)?.node)?;
+        let turn = self.table.lock_file(file).await;
+        if let Some(held) = turn.ranges.table.find_conflict(wanted) {
+            return Ok(Some(held));
+        }
+        drop(turn);
+        let found = self
+            .mount
+            .client
+            .test_lock(file, self.files.lock_client(), wanted.range);
+        let found = found.await.map_err(|error| lock_errno(file, &error))?;
+        Ok(found.map(|range| HeldLock {
+            range,
+            process: 0,
+            ..*wanted
+        }))
+    }
+
+    /// Returns true if a process of this mount holds or wants a lock of the file.
+    pub(crate) fn has_locks(&self, node: &FileNode) -> bool {
+        file_of(node).is_ok_and(|file| self.table.contains(file))
+    }
+
+    /// Comes before a `close` ends the record locks of a process. A killed process closes its files
+    /// in any order. But the next holder of a database's lock needs the journal, too.
+    pub(crate) async fn store_companions(
+        self: &Arc<Self>,
+        node: &FileNode,
+        owner: TableOwner,
+    ) -> FsResult<()> {
+        let Some(file) = file_of(node).ok().filter(|_| self.has_locks(node)) else {
+            return Ok(());
+        };
+        let guards = |it: &HeldLock| it.owner == owner.0 && it.range.kind == LockKind::Exclusive;
+        let turn = self.table.lock_file(file).await;
+        if !turn.ranges.table.held().iter().any(guards) {
+            return Ok(());
+        }
+        drop(turn);
+        let dir = node.view.lock().dir;
+        let mut others = self.files.nodes.all_nodes();
+        others.retain(|other| {
+            let view = other.view.lock();
+            other.id != node.id
+                && view.dir == dir
+                && view.is_unsaved
+                && view.following.or(view.appended_to).is_some()
+        });
+        let mut result = Ok(());
+        for other in others {
+            // A file that cannot be locked fails its own `close`.
+            if let Ok(mut open) = other.lock().await
+                && open.core.store_writes_of(owner)
+            {
+                result = result.and(
+                    Box::pin(self.files.settle_file(&other, open))
+                        .await
+                        .map(drop),
+                );
+            }
+        }
+        result
+    }
+
+    /// Ends locks, if there are any. Fails with `ENOLCK` if another host may have had them.
+    pub(crate) async fn unlock(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        request: LockRequest,
+    ) -> FsResult<()> {
+        if !self.has_locks(node) {
+            return Ok(());
+        }
+        Box::pin(self.change_locks(node, request)).await.map(drop)
+    }
+
+    /// Returns false if another lock is in the way.
+    async fn change_locks(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        request: LockRequest,
+    ) -> FsResult<bool> {
+        let file = file_of(node)?;
+        let mut turn = self.table.lock_file(file).await;
+        let held = &mut *turn.ranges;
+        let Ok(next) = held.table.after_request(request) else {
+            return Ok(false);
+        };
+        let (takes, mut result) = (matches!(request, LockRequest::Take(_)), Ok(true));
+        let shows = held.table.releases_bytes(&next) && !planted(MountBug::UnlockBeforeShowing);
+        if shows && node.view.lock().lost.is_none() {
+            let show = async {
+                self.files.fetch_dirty_pages(node).await;
+                let mut open = node.lock().await?;
+                open.core.prepare_unlock();
+                FsResult::Ok(self.files.settle_file(node, open).await.map(|_| true))
+            };
+            result = Box::pin(self.renew_during(file, held, show)).await?;
+            if result.is_err() && self.files.lock_leases.overdue_lease(file).is_some() {
+                self.lose_locks(file, held).await; // or a later `close` would store the changes
+            }
+        }
+        if next.ranges() != held.table.ranges() {
+            match self.send_locks(file, held, next.ranges()).await {
+                Ok(false) => return Ok(false),
+                Ok(true) => {}
+                Err(errno) if takes => return Err(errno),
+                Err(errno) => result = Err(errno),
+            }
+        }
+        if next != held.table && !takes && held.is_lost {
+            result = Err(Errno::NOLCK);
+        }
+        self.record_locks(file, &held.table, &next);
+        held.table = next;
+        if held.table.is_empty() {
+            (held.renewal, held.is_lost) = (None, false);
+            self.files.lock_leases.remove(file);
+        }
+        self.freed.notify_waiters();
+        result
+    }
+
+    /// Adds the new locks to the ledger first, so that a crash in between ends none too early.
+    fn record_locks(&self, file: InodeId, before: &FileLocks, after: &FileLocks) {
+        let (before, after) = (before.held(), after.held());
+        for added in after.iter().filter(|lock| !before.contains(lock)) {
+            self.mount.ledger.put(|| LedgerRecord::Lock(file, *added));
+        }
+        for ended in before.iter().filter(|lock| !after.contains(lock)) {
+            self.mount.ledger.remove(LedgerKey::Lock(file, *ended));
+        }
+    }
+
+    /// Renews the locks of an earlier daemon. Returns false if they have expired meanwhile.
+    pub(crate) async fn resume_locks(
+        self: &Arc<Self>,
+        file: InodeId,
+        locks: Vec<HeldLock>,
+    ) -> bool {
+        let mut turn = self.table.lock_file(file).await;
+        let held = &mut *turn.ranges;
+        let renewal = tokio::spawn(self.clone().renew_locks(file));
+        held.table = FileLocks::resume(locks);
+        held.renewal = Some(AbortOnDropHandle::new(renewal));
+        let renewed = self.send_locks(file, held, held.table.ranges()).await;
+        held.is_lost |= renewed == Ok(false);
+        if renewed.is_err() && !held.is_lost {
+            self.files.lock_leases.insert(file, LockLease::Inherited);
+        }
+        !held.is_lost
+    }
+
+    async fn send_locks(
+        self: &Arc<Self>,
+        file: InodeId,
+        held: &mut LockedRanges,
+        locks: Vec<LockRange>,
+    ) -> FsResult<bool> {
+        if held.is_lost {
+            return Err(Errno::NOLCK);
+        }
+        let request = SetLocks {
+            file,
+            client: self.files.lock_client(),
+            continues: held.renewal.is_some(),
+            locks,
+        };
+        let lease = LockLease::from_now();
+        match self.mount.client.set_locks(request).await {
+            Ok(None) => {
+                self.files.lock_leases.insert(file, lease);
+                let renew = || AbortOnDropHandle::new(tokio::spawn(self.clone().renew_locks(file)));
+                held.renewal.get_or_insert_with(renew);
+                Ok(true)
+            }
+            Ok(Some(_)) => Ok(false),
+            Err(error) => {
+                if error == Refusal::Expired.into() {
+                    self.lose_locks(file, held).await;
+                }
+                Err(lock_errno(file, &error))
+            }
+        }
+    }
+
+    /// As in NFS version 4, a program cannot go on with a descriptor whose lock has expired. The
+    /// writers of the file share its unsaved changes, so they all fail.
+    async fn lose_locks(self: &Arc<Self>, file: InodeId, ranges: &mut LockedRanges) {
+        ranges.is_lost = true;
+        self.files.lock_leases.insert(file, LockLease::Expired);
+        let holds = |number| ranges.table.held().iter().any(|it| it.handle == number);
+        for node in self.files.nodes.nodes_of(file) {
+            self.files
+                .handles
+                .lose_handles(|it, open| open.node.id == node.id && (open.writes || holds(it)));
+            if let Ok(mut open) = node.lock().await {
+                open.core.on_lost_lock();
+                open.last_failure = Some(Errno::NOLCK);
+            }
+        }
+        self.files.lock_leases.remove(file);
+        for node in self.files.nodes.nodes_of(file) {
+            let _is_logged = Box::pin(self.files.settle_after(&node, |_| ())).await;
+            node.pages.lock().on_foreign_content(None); // they may have bytes that were given up
+            self.files.drop_outdated_pages_soon(&node);
+        }
+    }
+
+    /// Awaits a store of a caller that has the turn, and so keeps the task of the renewals waiting.
+    async fn renew_during<T>(
+        self: &Arc<Self>,
+        file: InodeId,
+        held: &mut LockedRanges,
+        store: impl Future<Output = T>,
+    ) -> T {
+        let done = CancellationToken::new();
+        let renew = async {
+            while tokio::time::timeout(OVERDUE_PAUSE, done.cancelled())
+                .await
+                .is_err()
+            {
+                if self.files.lock_leases.overdue_lease(file).is_some() {
+                    self.renew_once(file, held).await;
+                }
+            }
+        };
+        futures::future::join(store.inspect(|_| done.cancel()), renew)
+            .await
+            .0
+    }
+
+    async fn renew_once(self: &Arc<Self>, file: InodeId, held: &mut LockedRanges) {
+        if self.send_locks(file, held, held.table.ranges()).await == Ok(false) {
+            self.lose_locks(file, held).await;
+        }
+    }
+
+    fn renew_locks(self: Arc<Self>, file: InodeId) -> futures::future::BoxFuture<'static, ()> {
+        Box::pin(async move {
+            loop {
+                let pause = self
+                    .files
+                    .lock_leases
+                    .overdue_lease(file)
+                    .map(|_| OVERDUE_PAUSE);
+                tokio::time::sleep(pause.unwrap_or(Duration::from_millis(LOCK_RENEW_MS))).await;
+                let mut turn = self.table.lock_file(file).await;
+                self.renew_once(file, &mut turn.ranges).await;
+            }
+        })
+    }
+
+    /// Ends all locks in the cluster, because the mount ends.
+    pub(crate) async fn unlock_all(self: &Arc<Self>) {
+        let files = self.table.locked_files();
+        let unlocks = files.into_iter().map(async |file| {
+            let mut turn = self.table.lock_file(file).await;
+            self.send_locks(file, &mut turn.ranges, Vec::new()).await
+        });
+        futures::future::join_all(unlocks).await;
+    }
+}
+
+fn lock_errno(file: InodeId, error: &ClientError) -> Errno {
+    match error {
+        ClientError::Refused(Refusal::Expired) => {
+            tracing::warn!(%file, "the locks of a file have expired: another host may have them");
+        }
+        _other => tracing::warn!(%file, %error, "cannot change the locks of a file"),
+    }
+    Errno::NOLCK
+}
