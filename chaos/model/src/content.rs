@@ -35,7 +35,8 @@ impl Model {
         if inline.map(Piece::size).sum::<u64>() > TAIL_BYTES_MAX as u64 {
             return Err(Refusal::Unsupported);
         }
-        self.commit(file, content);
+        self.files.insert(file, File::Published(content));
+        self.clear_set_ids(file);
         Ok(())
     }
 
@@ -48,7 +49,8 @@ impl Model {
         }
         self.abort(new)?;
         content.extend(tail);
-        self.commit(file, content);
+        self.files.insert(file, File::Published(content));
+        self.clear_set_ids(file);
         Ok(())
     }
 
@@ -57,7 +59,7 @@ impl Model {
         let old = self.content(file)?;
         let content = self.transient(new)?.0.clone();
         self.abort(new)?;
-        self.commit(file, content);
+        self.files.insert(file, File::Published(content));
         Ok(old)
     }
 
@@ -79,13 +81,13 @@ impl Model {
             let (front, back) = split(content, range.end);
             content = [split(front, range.start).0, written, back].concat();
         }
-        self.commit(file, content);
+        self.files.insert(file, File::Published(content));
         Ok(old)
     }
 
     /// New content clears the set-user-id bit, and the set-group-id bit if the group may execute.
-    fn commit(&mut self, file: InodeId, content: Vec<Piece>) {
-        self.files.insert(file, File::Published(content));
+    /// An old version keeps them, so this follows [`Model::kept`].
+    pub fn clear_set_ids(&mut self, file: InodeId) {
         if let Some(Mode { mode, .. }) = self.modes.get_mut(&file) {
             *mode &= if *mode & 0o010 == 0 { !0o4000 } else { !0o6000 };
         }

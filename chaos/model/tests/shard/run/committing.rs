@@ -158,6 +158,7 @@ impl Run {
             Some(old) if is_kept => self.model.kept(at, file, old, content),
             old => self.dropped.extend(old),
         }
+        self.model.clear_set_ids(file);
         compare(&self.cluster, &self.model, &self.dropped);
     }
 
@@ -268,6 +269,7 @@ impl Run {
         } else {
             self.dropped.push(old);
         }
+        self.model.clear_set_ids(file);
         (real, Ok(()))
     }
 
