@@ -80,9 +80,29 @@ static struct inode *ask_current_version(struct inode *inode)
 }
 
 /*
- * Stored bytes never change. So a file that has some can only be opened to append, or to replace
- * all of them: with O_TRUNC, or by a program that does not read, and cuts the file to nothing
- * before it writes.
+ * SQLite, its index of a log, HDF5 and DuckDB overwrite a header with each change. They open a file
+ * for reading if they cannot write it, but a refused write may leave a journal that blocks readers.
+ */
+static int refuse_edited_in_place(struct file *file, struct inode *version)
+{
+	u32 start[4] = {};
+	struct kvec part = { start, sizeof(start) };
+	struct iov_iter to;
+	ssize_t done;
+
+	iov_iter_kvec(&to, READ, &part, 1, sizeof(start));
+	done = eggsfs_read_version(version, &file->f_ra, 0, &to);
+	if (done < 0)
+		return done;
+	if (!memcmp(start, "SQLite format 3", 16) || start[0] == 3007000 ||
+	    !memcmp(start, "\x89HDF\r\n\x1a\n", 8) || !memcmp(&start[2], "DUCK", 4))
+		return -EROFS;
+	return 0;
+}
+
+/*
+ * Stored bytes never change. So a writer can only add to them, or replace all of them: with
+ * O_TRUNC, or by cutting the file to nothing before it writes.
  */
 static int begin(struct inode *inode, struct file *file)
 {
@@ -126,7 +146,9 @@ static int begin(struct inode *inode, struct file *file)
 		return err;
 	if (!stamp.size || (file->f_flags & O_TRUNC))
 		return eggsfs_draft_begin(inode, file, stamp);
-	return file->f_mode & FMODE_READ ? -EROFS : 0;
+	if (!(file->f_mode & FMODE_READ))
+		return 0;
+	return allow_append(file) ?: refuse_edited_in_place(file, version);
 }
 
 static int eggsfs_release(struct inode *inode, struct file *file)
@@ -363,6 +385,7 @@ static ssize_t append(struct kiocb *iocb, struct iov_iter *from)
 	struct file *file = iocb->ki_filp;
 	struct eggsfs_handle *handle = file->private_data;
 	struct inode *inode = file_inode(file);
+	loff_t offset = iocb->ki_flags & IOCB_APPEND ? EGGSFS_AT_END : iocb->ki_pos;
 	struct eggsfs_draft *draft = eggsfs_lock_draft(inode);
 	ssize_t done;
 
@@ -370,16 +393,22 @@ static ssize_t append(struct kiocb *iocb, struct iov_iter *from)
 		return PTR_ERR(draft);
 	if (draft && (draft->is_changed || draft->file != inode->i_ino)) {
 		handle->has_appended_to_draft = true;
-		done = write_draft(draft, iocb, from);
+		if (offset != EGGSFS_AT_END && offset < draft->content.size)
+			done = -EROFS;
+		else
+			done = write_draft(draft, iocb, from);
 		eggsfs_unlock_draft(draft);
 		return done;
 	}
 	if (draft)
 		eggsfs_unlock_draft(draft);
-	iocb->ki_pos = i_size_read(inode);
+	if (offset == EGGSFS_AT_END)
+		iocb->ki_pos = i_size_read(inode);
 	iocb->ki_flags &= ~(IOCB_APPEND | IOCB_DIRECT);
 	done = generic_write_checks(iocb, from);
-	return done <= 0 ? done : eggsfs_append(inode, directory_of(file), from, &iocb->ki_pos);
+	if (done <= 0)
+		return done;
+	return eggsfs_append(inode, directory_of(file), offset, from, &iocb->ki_pos);
 }
 
 static ssize_t eggsfs_write(struct kiocb *iocb, struct iov_iter *from)
@@ -390,7 +419,7 @@ static ssize_t eggsfs_write(struct kiocb *iocb, struct iov_iter *from)
 	ssize_t done = eggsfs_check_locks(inode);
 
 	if (!done && !draft)
-		done = iocb->ki_flags & IOCB_APPEND ? allow_append(file) : -EROFS;
+		done = allow_append(file);
 	if (done)
 		return done;
 	if (down_write_killable(&inode->i_rwsem))

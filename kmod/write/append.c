@@ -23,6 +23,7 @@ struct append {
 	struct inode *inode;
 	struct eggsfs *fs;
 	u64 dir;
+	loff_t offset; /* where the bytes have to land, or EGGSFS_AT_END */
 	u64 client; /* under which it has the turn; else 0 */
 	struct delayed_work renewal; /* of the turn */
 	struct eggsfs_content content;
@@ -75,7 +76,10 @@ static int send(struct append *append, struct eggs_commit *commit)
 
 static ssize_t add_inline(struct append *append, struct iov_iter *from)
 {
-	struct eggs_commit commit = { .kind = EGGS_APPEND };
+	struct eggs_commit commit = {
+		.kind = append->offset == EGGSFS_AT_END ? EGGS_APPEND : EGGS_APPEND_TO,
+		.base = { eggsfs_known_stamp(append->inode).version, append->offset },
+	};
 	u8 *bytes = kvmalloc(iov_iter_count(from), GFP_KERNEL);
 	size_t len;
 	int err;
@@ -137,13 +141,17 @@ static ssize_t extend(struct append *append, struct iov_iter *from)
 	struct eggs_commit commit = { .kind = EGGS_EXTEND };
 	size_t count = iov_iter_count(from);
 	ssize_t done;
+	u64 offset;
 	int err;
 
 	append->result.refusal = EGGS_NOT_REFUSED;
 	err = eggsfs_content_begin(content, append->fs, append->dir, append->inode->i_ino);
 	if (!err)
 		err = eggsfs_continue_file(content, append->inode);
-	done = err ? err : eggsfs_content_write(content, content->size, from);
+	offset = append->offset == EGGSFS_AT_END ? content->size : append->offset;
+	if (!err && offset < content->size)
+		err = -EROFS;
+	done = err ? err : eggsfs_content_write(content, offset, from);
 	err = done < 0 ? done : eggsfs_content_finish(content, &commit.content);
 	commit.base = content->stamp;
 	commit.start = content->origin;
@@ -167,7 +175,8 @@ static ssize_t run(struct append *append, struct iov_iter *from)
 		if (iov_iter_count(from) <= EGGS_TAIL_BYTES_MAX) {
 			append->result.refusal = EGGS_NOT_REFUSED;
 			done = add_inline(append, from);
-			if (append->result.refusal != wire_refusal_is_unsupported)
+			if (append->result.refusal != wire_refusal_is_unsupported &&
+			    append->result.refusal != wire_refusal_is_changed)
 				return done;
 		}
 		done = extend(append, from);
@@ -181,7 +190,8 @@ static ssize_t run(struct append *append, struct iov_iter *from)
 	}
 }
 
-ssize_t eggsfs_append(struct inode *inode, u64 dir, struct iov_iter *from, loff_t *end)
+ssize_t eggsfs_append(struct inode *inode, u64 dir, loff_t offset, struct iov_iter *from,
+		      loff_t *end)
 {
 	struct append *append = kzalloc(sizeof(*append), GFP_KERNEL);
 	ssize_t done;
@@ -191,6 +201,7 @@ ssize_t eggsfs_append(struct inode *inode, u64 dir, struct iov_iter *from, loff_
 	append->inode = inode;
 	append->fs = eggsfs_of(inode->i_sb);
 	append->dir = dir;
+	append->offset = offset;
 	INIT_DELAYED_WORK(&append->renewal, renew_turn);
 	done = run(append, from);
 	if (append->client)

@@ -89,8 +89,13 @@ int eggsfs_set_locks(struct eggsfs *fs, u64 file, u64 client, bool continues,
 		     const struct wire_lock_range *ranges, u32 count);
 
 /* append.c */
-/* Adds bytes to a file in one piece. The policies of @dir hold. Tells where they end. */
-ssize_t eggsfs_append(struct inode *inode, u64 dir, struct iov_iter *from, loff_t *end);
+#define EGGSFS_AT_END (-1LL)
+/*
+ * Adds bytes to a file in one piece, at @offset or at its end. The policies of @dir hold. Tells
+ * where the bytes end. Fails with -EROFS if the file has bytes at @offset.
+ */
+ssize_t eggsfs_append(struct inode *inode, u64 dir, loff_t offset, struct iov_iter *from,
+		      loff_t *end);
 
 /* policies.c */
 int eggsfs_policies(struct eggsfs *fs, u64 dir, struct eggs_policies *all);

@@ -202,7 +202,7 @@ fn shells(cluster: &TestCluster) -> Result<()> {
     }
     for line in [
         "truncate -s 2 sh/bash-0",
-        "python3 -c \"open('sh/bash-0', 'r+b').write(b'x')\"",
+        "python3 -c \"open('sh/bash-0', 'r+b', 0).write(b'x')\"",
     ] {
         let refused = cluster.shell("bash", line)?;
         assert!(!refused.status.success(), "{line}");
