@@ -4,7 +4,7 @@ import sqlite3
 import subprocess
 
 from calls import outcome, unique_bytes
-from .tools import (append, both, check, check_with_edit, cli, create, fails, get, inside, kill,
+from .tools import (OwnMount, append, both, check, check_with_edit, cli, create, fails, get, inside, kill, local,
                     old_sizes, put, same, sh, there, totals, until)
 
 
@@ -53,13 +53,15 @@ def a_write_at_the_end_needs_no_o_append():
     """It lands at its offset, or fails."""
     for flags in os.O_RDWR, os.O_WRONLY:
         put('f', b'header')
-        descriptor = os.open('f', flags)
+        descriptor = os.open(OwnMount('--spool-dir', local()).here + '/f', flags)
         os.pwrite(descriptor, b' one', 6), os.fsync(descriptor)
         both('f', b'header one')
         append(there('f'), b' theirs')
-        errors = [outcome(*call)[0] for call in [(os.pwrite, descriptor, b' two', 10), (os.close, descriptor)]]
-        both('f', b'header one theirs' if any(errors) else b'header one twoirs')
-        assert any(errors) or len(b'header one theirs') in old_sizes('f')
+        fails('EROFS', os.pwrite, descriptor, b' two', 10)
+        os.pwrite(descriptor, b' two', 17)
+        append(there('f'), b' again')
+        fails('EROFS', os.close, descriptor)
+        same(get(there('f')), b'header one theirs again')
 
 
 @check_with_edit('off')

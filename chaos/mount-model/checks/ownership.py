@@ -4,7 +4,7 @@ import mmap
 import os
 import subprocess
 
-from .tools import (USER, OwnMount, become_user, both, check, check_in_both_modes, check_with_edit, create, fails, finish,
+from .tools import (USER, OwnMount, become_user, both, check, check_in_both_modes, create, fails, finish,
                     get, has_edit_on, need_root, old_sizes, put, same, save, start, there, until)
 
 
@@ -105,12 +105,13 @@ def a_set_id_bit_from_the_writer_stays():
         same([privileges(name), privileges(there(name))], [(USER, '0o4755')] * 2)
 
 
-@check_with_edit('on')
+@check_in_both_modes
 def a_mapping_cannot_change_a_program_that_root_has_taken_over():
     need_root()
     put('f', b'program')
     with open('f', 'r+b') as file, mmap.mmap(file.fileno(), 0) as pages:
         os.chmod(there('f'), 0o4755)
+        until(lambda: privileges(file.fileno()) == (0, '0o4755'))
         pages[:1] = b'P'
     both('f', b'Program')
     same(privileges(there('f')), (0, '0o755'))

@@ -2,6 +2,7 @@
 import json
 import mmap
 import os
+import subprocess
 import threading
 import time
 from pathlib import Path
@@ -9,8 +10,8 @@ from pathlib import Path
 from calls import outcome, unique_bytes
 from .quotas import KIB, set_quota, wait_for_use
 from .tools import (USER, OwnMount, become_user, both, check, check_in_both_modes, check_with_edit, cli, create, fails,
-                    finish, get, inside, local, need_cluster_secret, need_root, on_both_hosts, put, same, start, there,
-                    until)
+                    finish, get, inside, local, need_cluster_secret, need_root, old_sizes, on_both_hosts, put, same,
+                    start, there, until)
 
 
 @check_in_both_modes
@@ -29,11 +30,24 @@ def refused_bytes_stay_on_the_host_and_the_next_write_fails():
     same(get(folder / 'content'), content)
     about = json.loads(get(folder / 'about.json'))
     same([about['path'], about['size'], folder.stat().st_mode & 0o777], [inside('first'), len(content), 0o700])
+    until(lambda: b'WRITES_REFUSED' in subprocess.run(['eggscli', 'status'], capture_output=True).stdout)
 
     fails('ENOSPC', create, f'{mount.here}/second', content)
     cli('policy', 'clear', inside(), 'extent')
     until(lambda: outcome(put, f'{mount.here}/third', content)[0] is None)
     same(get('third'), content)
+
+
+@check
+def a_replacement_that_meets_a_new_retention_lock_becomes_an_old_version():
+    need_cluster_secret()
+    put('f', b'old')
+    mount = OwnMount()
+    descriptor = create(f'{mount.here}/f', b'newer')
+    cli('retention', 'lock', inside(), '--keep', '1d', '--yes')
+    outcome(os.close, descriptor)
+    until(lambda: 'eggscli history' in mount.log.read_text() and len(b'newer') in old_sizes('f'))
+    both('f', b'old')
 
 
 @check

@@ -82,6 +82,26 @@ impl OpenFile {
         }
     }
 
+    /// Comes with [`OpenFile::prepare_write`]. If a handle may not overwrite stored bytes, its first
+    /// write beyond them needs the present size, and no later merge may overwrite them either.
+    pub fn prepare_growth(&mut self, handle: u64, position: WritePosition) {
+        let is_beyond = matches!(position, WritePosition::At(at) if at >= self.base_size());
+        if is_beyond && self.fixed_bytes(Some(handle)) > 0 && self.replacement.is_none() {
+            self.reloads |= self.unsaved.is_none();
+            self.only_grows = true;
+        }
+    }
+
+    /// The written ranges that a merge may lay only over holes and zeros, in the current content.
+    pub fn guarded_ranges(&self, current: ContentStamp) -> Vec<Range<u64>> {
+        let (base, is_guarded) = (self.base_size(), self.only_grows && !self.is_replacement());
+        let ranges = self
+            .unshown
+            .written()
+            .map(|it| it.start.max(base)..it.end.min(current.size));
+        Vec::from_iter(ranges.filter(|range| is_guarded && !range.is_empty()))
+    }
+
     pub fn offset_of(&self, position: WritePosition) -> u64 {
         match position {
             WritePosition::At(offset) => offset,
@@ -375,6 +395,7 @@ impl OpenFile {
 
     fn truncate(&mut self, size: u64) {
         if size == 0 {
+            self.only_grows = false;
             for access in self.handles.values_mut() {
                 access.fixed_bytes = 0;
             }

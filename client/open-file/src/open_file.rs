@@ -45,6 +45,9 @@ pub struct OpenFile {
     /// Whether all unsaved bytes come from writes that have not succeeded, or not yet.
     #[serde(skip)]
     pub(crate) is_unaccepted: bool,
+    /// Whether a handle that may not overwrite stored bytes has written beyond them.
+    #[serde(skip)]
+    pub(crate) only_grows: bool,
     /// The changes that other hosts do not see yet, saved or not.
     pub(crate) unshown: ChangedBytes,
     /// Set if the changes are hidden until the last close. Otherwise each store shows them.

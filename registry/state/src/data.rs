@@ -109,6 +109,8 @@ pub struct DataView {
     pub uncounted_shards: usize,
     /// The cause for which shards refuse writes now.
     pub refused: Option<RefusedWrite>,
+    /// Whether a mount has lately reported changes that it could not store.
+    pub(crate) has_lost_changes: bool,
     /// The schemes and classes that the policies of the root directory ask for.
     pub root_schemes: BTreeSet<SchemeInUse>,
     /// Block servers that do not answer the collectors.
@@ -151,6 +153,8 @@ impl DataView {
                 SHARD_COUNT.saturating_sub(counted.count())
             },
             refused: refused_write(store, &record, map, cluster.observed_ms)?,
+            has_lost_changes: (record.changes_lost_ms)
+                .is_some_and(|at_ms| cluster.observed_ms.saturating_sub(at_ms) < CHANGES_LOST_MS),
             root_schemes: record.root_schemes(),
             stepped_back_from: record.stepped_back_from,
             scrub_overdue_ms: record.scrub_overdue_ms(cluster.observed_ms),
@@ -225,12 +229,6 @@ fn refused_write(
         if in_use.iter().any(|(used, _)| used.scheme == scheme) {
             return Ok(Some(still));
         }
-    }
-    if record
-        .changes_lost_ms
-        .is_some_and(|at_ms| age_ms(at_ms) < CHANGES_LOST_MS)
-    {
-        return Ok(Some(RefusedWrite::ChangesLost));
     }
     let is_recent = |at_ms: &u64| age_ms(*at_ms) < DISKS_FAILED_MS;
     let recent = record.disks_failed_ms.filter(is_recent);

@@ -133,10 +133,11 @@ impl OpenFiles {
     }
 
     /// Clears the set-id bits of a file whose content is about to change. The kernel leaves this to
-    /// the file system when it writes without its page cache.
+    /// the file system when it writes without its page cache. It does not say `who` has changed a
+    /// mapped page.
     pub(crate) async fn drop_privileges(
         &self,
-        who: Caller,
+        who: Option<Caller>,
         node: &FileNode,
         file: &FileState,
     ) -> FsResult<SetIdRule> {
@@ -144,12 +145,12 @@ impl OpenFiles {
         if mode & SET_IDS == 0 {
             return Ok(SetIdRule::Clear);
         }
-        let who = who.identified();
+        let who = who.map(|who| who.identified());
         // As on a local disk, root keeps them. But only a hidden file can tell that to the shard.
-        if who.uid == 0 && file.core.is_replacement() {
+        if who.is_some_and(|who| who.uid == 0) && file.core.is_replacement() {
             return Ok(SetIdRule::Keep);
         }
-        let bits = match who.may_keep_setgid(file.attributes().gid) {
+        let bits = match who.is_none_or(|who| who.may_keep_setgid(file.attributes().gid)) {
             true => Ownership::privileged_bits(mode),
             false => mode & SET_IDS,
         };

@@ -126,6 +126,9 @@ impl OpenFiles {
         if !goes_on {
             tracing::warn!(name = %file.place.name, file = %file.inode(), %errno, "cannot store a file");
             self.note_refusal(file, errno, refused_bytes);
+            if *step == FileStep::EndDraft(DraftEnding::Show) && !file.core.has_draft() {
+                self.report_left_draft(file, errno);
+            }
         }
         if *step == FileStep::Join && !file.core.has_draft() {
             *outrun = file.draft.take();

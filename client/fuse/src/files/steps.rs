@@ -1,9 +1,10 @@
 //! Turns each step of [`eggs_open_file::OpenFile`] into requests to the cluster.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use eggs_client::{ClientError, CommitTarget, ReplacedContent};
+use eggs_client::{ClientError, CommitTarget, FileReader, ReplacedContent};
 use eggs_open_file::{FileStep, StepOutcome};
 use eggs_proto::shard::{DraftAccess, DraftEnding, DraftTerms, KeepOld};
 use eggs_proto::{
@@ -12,6 +13,7 @@ use eggs_proto::{
 };
 
 use super::OpenFiles;
+use super::content::COPY_BYTES;
 use super::drafts::RENEW_PAUSE;
 use super::node::{FileNode, FileState};
 use crate::bugs::{MountBug, planted};
@@ -96,6 +98,10 @@ impl OpenFiles {
             }
             FileStep::KeepOnHost => {
                 self.keep_on_host(file);
+                if !file.core.is_shown() {
+                    // Its readers must not take it for an empty file.
+                    self.handles.lose_handles(|_, it| it.node.id == node.id);
+                }
                 return Ok(file.attributes().content());
             }
         };
@@ -230,7 +236,9 @@ impl OpenFiles {
                 return Ok(client.extend(target, &base, &bytes).await?);
             }
             FileStep::Merge(current) => {
+                let guarded = file.core.guarded_ranges(*current);
                 let current = client.reader_for(target.file, None, *current);
+                require_zeros(&current, guarded).await?;
                 (Some(current), KeepOld::Always)
             }
             FileStep::Replace(keep) => (None, *keep),
@@ -484,6 +492,19 @@ impl OpenFiles {
             self.nodes.move_node(node, inode);
         }
     }
+}
+
+/// Fails with `EROFS` if another host has written into these ranges.
+async fn require_zeros(content: &FileReader, ranges: Vec<Range<u64>>) -> FsResult<()> {
+    for range in ranges {
+        for start in range.clone().step_by(COPY_BYTES as usize) {
+            let len = (range.end - start).min(COPY_BYTES) as usize;
+            if (content.read_at(start, len).await?.iter()).any(|byte| *byte != 0) {
+                return Err(Errno::ROFS);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// What the result of a step means, and the error for a program if the mount gives up.

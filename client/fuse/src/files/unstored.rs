@@ -27,6 +27,9 @@ struct UnstoredFile {
     path: String,
     reason: String,
     uid: u32,
+    gid: u32,
+    /// The permission bits, in octal.
+    mode: String,
     layout: ContentLayout,
     /// The size that programs have seen, in bytes.
     size: u64,
@@ -56,6 +59,8 @@ impl OpenFiles {
             path: self.mount.path_of_name(&file.place),
             reason: file.last_failure.unwrap_or(Errno::IO).to_string(),
             uid: file.attributes().uid,
+            gid: file.attributes().gid,
+            mode: format!("{:o}", file.attributes().mode & 0o777),
             layout: ContentLayout::Ranges,
             size: file.core.size(),
             ranges: Vec::new(),
@@ -81,6 +86,19 @@ impl OpenFiles {
                 ),
             }
         });
+    }
+
+    /// The mount has given up publishing a draft, which its deadline is going to end.
+    pub(super) fn report_left_draft(&self, file: &FileState, reason: Errno) {
+        let path = self.mount.path_of_name(&file.place);
+        tracing::warn!(
+            %reason,
+            "the cluster has not published what was written to {path}: within half a minute, it \
+             appears or becomes an old version, which `eggscli history {path}` lists"
+        );
+        if ![Errno::IO.0, libc::ETIMEDOUT].contains(&reason.0) {
+            self.mount.report_loss(); // after a mere outage, it appears
+        }
     }
 
     /// Waits until all refused bytes are on the local disk.
@@ -187,6 +205,8 @@ mod tests {
             path: "/f".into(),
             reason: String::new(),
             uid: 0,
+            gid: 0,
+            mode: String::new(),
             layout: ContentLayout::Ranges,
             size: core.size(),
             ranges: Vec::new(),

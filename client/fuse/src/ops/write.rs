@@ -63,7 +63,7 @@ impl FileSystem {
         match write.owner {
             _ if len == 0 => {}
             Some(owner) => self.write_for_process(who, node, owner, write).await?,
-            None => self.write_back(who, node, write).await?,
+            None => self.write_back(node, write).await?,
         }
         metrics::add_to(|all| &all.written_bytes, len as usize);
         Ok(len)
@@ -83,12 +83,13 @@ impl FileSystem {
         };
         let mut file = node.lock().await?;
         file.core.prepare_write(position);
+        file.core.prepare_growth(write.handle, position);
         file = self.files.settle_file(node, file).await?;
         let (offset, len) = (file.core.offset_of(position), write.data.len() as u64);
         let range = offset..offset.saturating_add(len);
         self.check_write(node, &mut file, write.handle, position, &range)
             .await?;
-        self.keep_bytes(who, node, &mut file, (owner, position), write.data)
+        self.keep_bytes(Some(who), node, &mut file, (owner, position), write.data)
             .await?;
         let is_full = len > u64::from(WRITE_BYTES_MAX) - PAGE_BYTES as u64;
         file.core.note_split(is_full.then(boot_time));
@@ -104,7 +105,6 @@ impl FileSystem {
     /// refuse them here.
     async fn write_back(
         self: &Arc<Self>,
-        who: Caller,
         node: &Arc<FileNode>,
         mut write: WriteRequest,
     ) -> FsResult<()> {
@@ -129,7 +129,7 @@ impl FileSystem {
         };
         file.core.prepare_writeback(write.offset);
         self.keep_bytes(
-            who,
+            None,
             node,
             &mut file,
             (TableOwner::UNKNOWN, position),
@@ -183,7 +183,7 @@ impl FileSystem {
     /// Makes the bytes of a process a part of the file.
     async fn keep_bytes(
         &self,
-        who: Caller,
+        who: Option<Caller>,
         node: &FileNode,
         file: &mut FileState,
         (owner, position): (TableOwner, WritePosition),
@@ -243,7 +243,7 @@ impl FileSystem {
         if size > current {
             self.claim_room(&mut file, current..size).await?;
         }
-        let set_ids = self.files.drop_privileges(who, node, &file).await?;
+        let set_ids = self.files.drop_privileges(Some(who), node, &file).await?;
         let state = &mut *file;
         if size < state.core.size() || size == 0 {
             let spool = &self.mount.settings.spool_dir;
@@ -286,7 +286,7 @@ impl FileSystem {
         file.check_retention()?;
         self.claim_room(&mut file, offset..offset.saturating_add(len))
             .await?;
-        let set_ids = self.files.drop_privileges(who, node, &file).await?;
+        let set_ids = self.files.drop_privileges(Some(who), node, &file).await?;
         // The next edit of a changed source may leave nothing of it but the blocks of known
         // extents.
         if offset == 0 && source.content().version != source.inode() {
@@ -323,9 +323,11 @@ impl FileSystem {
                 let new = NewSize::AtLeast { handle, size: end };
                 self.resize(who, node, file, new).await.map(drop)
             }
-            0 | libc::FALLOC_FL_KEEP_SIZE => {
-                self.files.drop_privileges(who, node, &file).await.map(drop)
-            }
+            0 | libc::FALLOC_FL_KEEP_SIZE => self
+                .files
+                .drop_privileges(Some(who), node, &file)
+                .await
+                .map(drop),
             _ => Err(Errno::OPNOTSUPP),
         }
     }

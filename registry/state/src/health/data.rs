@@ -22,7 +22,14 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         let explains = ["CLUSTER_FULL", "FAILURE_DOMAINS_BELOW_SCHEME"];
         found.severity == Severity::Down && explains.contains(&found.code.as_str())
     });
-    findings.extend(data.refused.filter(|_| !is_explained).map(refused_finding));
+    let refused = match data.refused.filter(|_| !is_explained) {
+        // No other finding says that a host has kept bytes.
+        None | Some(RefusedWrite::DisksFailed) if data.has_lost_changes => {
+            Some(RefusedWrite::ChangesLost)
+        }
+        refused => refused,
+    };
+    findings.extend(refused.map(refused_finding));
 }
 
 /// The remedy of a finding that background work ends, unless an operator has paused that work.
