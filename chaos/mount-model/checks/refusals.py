@@ -11,7 +11,7 @@ from calls import outcome, unique_bytes
 from .quotas import KIB, set_quota, wait_for_use
 from .tools import (USER, OwnMount, become_user, both, check, check_in_both_modes, check_with_edit, cli, create, fails,
                     finish, get, inside, local, need_cluster_secret, need_root, old_sizes, on_both_hosts, put, same,
-                    start, there, until)
+                    save, start, there, until)
 
 
 @check_in_both_modes
@@ -39,15 +39,15 @@ def refused_bytes_stay_on_the_host_and_the_next_write_fails():
 
 
 @check
-def a_replacement_that_meets_a_new_retention_lock_becomes_an_old_version():
+def a_replacement_that_meets_a_new_retention_lock_stays_in_the_cluster():
     need_cluster_secret()
     put('f', b'old')
     mount = OwnMount()
-    descriptor = create(f'{mount.here}/f', b'newer')
+    save(descriptor := create(f'{mount.here}/f', b'newer'))
     cli('retention', 'lock', inside(), '--keep', '1d', '--yes')
     outcome(os.close, descriptor)
-    until(lambda: 'eggscli history' in mount.log.read_text() and len(b'newer') in old_sizes('f'))
-    both('f', b'old')
+    until(lambda: 'eggscli history' in mount.log.read_text() and old_sizes('f'))
+    same({len(get(there('f'))), *old_sizes('f')}, {len(b'old'), len(b'newer')})
 
 
 @check

@@ -1,8 +1,8 @@
 //! A model of Linux: it turns system calls into the requests of FUSE, and caches pages.
 //!
 //! Each `close` sends FLUSH and waits. The last one also queues RELEASE, and returns before the
-//! mount has read that. A page that a mapping has changed is written back before Linux drops it, and
-//! by each `close`, `fsync` and direct read or write. The model caches no names.
+//! mount has read that. A page that a mapping has changed is written back before Linux drops it,
+//! and by each `close`, `fsync` and direct read or write. The model caches no names.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

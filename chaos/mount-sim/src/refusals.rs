@@ -138,7 +138,7 @@ pub async fn run_programs(cluster: &Arc<SimCluster>, pairing: Option<usize>) {
     }
 }
 
-/// Runs a program on two files. Returns false if the first one had fewer steps than the fault needs.
+/// Runs a program on two files. Returns false if the first one had too few steps for the fault.
 async fn run_trial(
     cluster: &Arc<SimCluster>,
     program: CarelessProgram,

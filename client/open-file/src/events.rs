@@ -82,8 +82,9 @@ impl OpenFile {
         }
     }
 
-    /// Comes with [`OpenFile::prepare_write`]. If a handle may not overwrite stored bytes, its first
-    /// write beyond them needs the present size, and no later merge may overwrite them either.
+    /// Comes with [`OpenFile::prepare_write`]. If a handle may not overwrite stored bytes, its
+    /// first write beyond them needs the present size, and no later merge may overwrite them
+    /// either.
     pub fn prepare_growth(&mut self, handle: u64, position: WritePosition) {
         let is_beyond = matches!(position, WritePosition::At(at) if at >= self.base_size());
         if is_beyond && self.fixed_bytes(Some(handle)) > 0 && self.replacement.is_none() {

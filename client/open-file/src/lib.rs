@@ -24,8 +24,8 @@
 //! **Invariant:** bytes that a `write` has accepted leave the mount only by a step: into the
 //! cluster, or with [`FileStep::KeepOnHost`]. The exception is a file that a program has removed.
 //!
-//! Each fact of an open file has one owner: [`OpenFile`] for its content, [`OpenAttributes`] for its
-//! attributes, and [`KernelPages`] for the kernel's cache. Read `open_file.rs` first.
+//! Each fact of an open file has one owner: [`OpenFile`] for its content, [`OpenAttributes`] for
+//! its attributes, and [`KernelPages`] for the kernel's cache. Read `open_file.rs` first.
 
 mod access;
 mod appends;

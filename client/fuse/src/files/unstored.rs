@@ -1,4 +1,4 @@
-//! Keeps bytes on the local disk that programs have written and the cluster has not taken (ADR 122).
+//! Keeps written bytes on the local disk if the cluster has not taken them (ADR 122).
 //!
 //! Each such file gets a folder in `--spool-dir` that only the user of the mount can read. The file
 //! `content` has the bytes, and `about.json` says where they belong. The mount never removes them.

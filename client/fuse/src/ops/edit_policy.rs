@@ -19,8 +19,8 @@ const ZIP_END_SIGNATURE: &[u8] = b"PK\x05\x06";
 const ZIP_END_BYTES: u64 = 22;
 const ZIP_COMMENT_BYTES_MAX: u64 = 0xffff;
 /// Formats whose programs overwrite a header with each change, by the offset and the bytes of their
-/// signatures. They open a file for reading if they cannot write it, but a refused `write` may leave
-/// a journal that blocks all readers. See the specification of each format.
+/// signatures. They open a file for reading if they cannot write it, but a refused `write` may
+/// leave a journal that blocks all readers. See the specification of each format.
 const IN_PLACE_FORMATS: [(usize, &[u8]); 4] = [
     (0, b"SQLite format 3\0"),
     (0, &3_007_000_u32.to_ne_bytes()), // the index of SQLite's write-ahead log

@@ -1,8 +1,8 @@
 //! The mount survives its daemon (ADR 96).
 //!
-//! A supervisor keeps three descriptors: the FUSE device, the [ledger](crate::ledger) and the file of
-//! the [`state`]. The ledger is always current, and is enough after a crash. A daemon that is asked
-//! to leave adds the state, with which writers continue too.
+//! A supervisor keeps three descriptors: the FUSE device, the [ledger](crate::ledger) and the file
+//! of the [`state`]. The ledger is always current, and is enough after a crash. A daemon that is
+//! asked to leave adds the state, with which writers continue too.
 //!
 //! **Invariant:** the ledger has each change before the kernel gets the answer that depends on it.
 //!
