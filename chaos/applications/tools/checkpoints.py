@@ -4,7 +4,7 @@ from .tool import Library, expect, noise
 
 def weights(step):
     import torch
-    return {name: torch.full((40_000,), step) for name in ('first', 'second')}
+    return {name: torch.full((40_000,), float(step)) for name in ('first', 'second')}
 
 
 class DistributedCheckpoint(Library):

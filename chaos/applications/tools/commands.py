@@ -103,7 +103,10 @@ class Aria2(Program):
         self.fetch(folder)
 
     def read(self, folder, updated):
-        expect((folder / 'file').read_bytes(), noise(1, SIZE)[:SIZE if updated else SIZE // 2])
+        # aria2 lets the file grow before it meets a refusal. Its control file then marks it as unfinished.
+        is_unfinished = not updated and (folder / 'file.aria2').exists()
+        found = (folder / 'file').read_bytes()[:SIZE // 2 if is_unfinished else None]
+        expect(found, noise(1, SIZE)[:SIZE if updated else SIZE // 2])
 
 
 class Vim(Program):
