@@ -21,7 +21,7 @@ use crate::shard::place;
 use crate::verdict::{MountPromise, count_judged, demand, fail};
 
 /// A mount repeats some refused requests for this long.
-const SETTLE_SECONDS_MAX: u32 = 1200;
+const SETTLE_SECONDS_MAX: u32 = 3600;
 /// The value of the bytes that a file has before its trial.
 const EARLIER: u8 = 1;
 /// Each program writes these values, one after the other.

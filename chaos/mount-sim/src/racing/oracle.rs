@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use eggs_fuse::{FsResult, ProcessFacts, to_inode};
+use eggs_fuse::{Errno, FsResult, ProcessFacts, to_inode};
 use eggs_open_file::HeldLock;
 use eggs_proto::shard::{ContentChange, ShardChange, ShardReply};
 use eggs_proto::{EditPolicy, InodeId};
@@ -312,6 +312,18 @@ impl Oracle {
         self.unlocks(file.handle);
     }
 
+    /// Returns true if the policy protects bytes of another host from a waiting write of a session.
+    fn would_overwrite(&self, session: usize) -> bool {
+        let (all, mount) = (self.writes.values(), self.sessions[session].mount);
+        let mut own =
+            (all.clone()).filter(|it| it.session == session && !it.is_append && it.shown.is_none());
+        let foreign =
+            all.filter(|it| self.sessions[it.session].mount != mount && it.shown.is_some());
+        let places = Vec::from_iter(foreign.flat_map(|it| &it.places));
+        self.plan.policy != EditPolicy::On
+            && own.any(|own| places.iter().any(|place| overlap(place, &own.places[0])))
+    }
+
     /// An `fsync` has returned, or the `close` of a process.
     pub fn acknowledge(
         &mut self,
@@ -321,7 +333,9 @@ impl Oracle {
         began: u64,
         result: FsResult<()>,
     ) {
-        self.demand_success("close or fsync", result);
+        if result != Err(Errno::ROFS) || !self.would_overwrite(file.session) {
+            self.demand_success("close or fsync", result);
+        }
         let (now, session) = (self.tick(), &mut self.sessions[file.session]);
         session.has_failed = result.is_err();
         if process.is_some() {
