@@ -32,7 +32,7 @@ if [ -z "${WORK:-}" ]; then
 	WORK=$(mktemp -d /tmp/kmod-test.XXXXXX)
 	[ -n "${KEEP:-}" ] || trap 'rm -rf "$WORK"' EXIT
 	trap 'kill -KILL $inner; wait $inner; exit 130' INT TERM
-	export WORK UML PROGRAMS
+	export WORK UML PROGRAMS EGGS_SPOOL_DIR=$WORK
 	unshare --net --mount --pid --fork --kill-child --mount-proc "$0" &
 	inner=$!
 	wait $inner

@@ -40,6 +40,7 @@ class Cluster:
             'EGGS_REGISTRY': f'127.0.0.1:{registry}',
             'EGGS_SECRET_FILE': str(place / 'cluster/secret/client'),
             'EGGS_CLUSTER_SECRET_FILE': str(place / 'cluster/secret/cluster'),
+            'EGGS_SPOOL_DIR': str(place),
         }
 
     def program(self, name):
