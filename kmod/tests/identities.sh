@@ -20,4 +20,14 @@ same_as_unrestricted() { # SCRIPT
 	diff "$WORK/expected" "$WORK/found" && grep -c ok "$WORK/found"
 }
 check "calls on files end as with the client secret" same_as_unrestricted files
+check "another mount cannot remove the directory of an open output" guest "mkdir $at/team/empty && (
+	exec 3>$at/team/empty/output && rmdir /mnt/team/empty 2>&1 | grep 'not empty')"
 check "unmount the identity" guest "umount /mnt/team"
+
+echo old >"$mount/team/of-root"
+check "issue an identity for one user" identity issue user --root /team --uid 1000 --valid-for 1d "$WORK/user.secret"
+check "mount it" guest "$mounter /mnt/team secret_file=/mnt/work/user.secret"
+for redirection in '>new' '>of-root' '>>of-root'; do
+	check "open refuses $redirection to that identity" guest "(cd /mnt/team && sh -c 'exec 3$redirection' 2>&1 | grep 'Permission denied')"
+done
+check "unmount the user's identity" guest "umount /mnt/team"

@@ -136,6 +136,9 @@ static int begin(struct inode *inode, struct file *file)
 	file->f_mapping = version->i_mapping;
 	if (!(file->f_mode & FMODE_WRITE))
 		return 0;
+	err = eggsfs_check_committable(inode);
+	if (err)
+		return err;
 	stamp.version = eggsfs_inode_of(version)->version;
 	stamp.size = i_size_read(version);
 	handle->may_append = !stamp.size || (file->f_flags & O_TRUNC);

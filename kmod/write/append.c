@@ -67,6 +67,21 @@ static void end_turn(struct append *append)
 	eggsfs_set_locks(append->fs, append->inode->i_ino, append->client, false, NULL, 0);
 }
 
+/* The shard gives the turn only to a client that may commit. */
+int eggsfs_check_committable(struct inode *inode)
+{
+	struct eggsfs *fs = eggsfs_of(inode->i_sb);
+	u64 client = get_random_u64() | 1;
+	int err;
+
+	if (!fs->cluster.is_restricted)
+		return 0;
+	err = eggsfs_set_locks(fs, inode->i_ino, client, false, &turn, 1);
+	if (!err)
+		eggsfs_set_locks(fs, inode->i_ino, client, false, NULL, 0);
+	return err == -EAGAIN ? 0 : err;
+}
+
 static int send(struct append *append, struct eggs_commit *commit)
 {
 	commit->file = append->inode->i_ino;

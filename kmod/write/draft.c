@@ -265,9 +265,8 @@ int eggsfs_draft_begin(struct inode *inode, struct file *file, struct wire_conte
 	return err;
 }
 
-static int reserve_name(struct eggsfs_draft *draft)
+static int reserve_name(struct eggsfs_draft *draft, struct eggs_name name)
 {
-	struct eggs_name name = eggsfs_draft_name(draft);
 	struct eggs_change *change = eggs_change_new(0);
 	int err;
 
@@ -275,8 +274,25 @@ static int reserve_name(struct eggsfs_draft *draft)
 		return -ENOMEM;
 	eggs_put_reserve_name(&change->w, &draft->content.transient, &name);
 	err = eggs_change_done(&draft->fs->cluster, name.dir, change);
-	draft->is_exclusive = !err;
+	draft->has_reservation = !err;
 	return err;
+}
+
+/*
+ * Few programs look at the result of close. So if the shard may refuse the identity of the mount, or
+ * another host may remove the empty directory, open reserves a name there that no reader sees.
+ */
+static int guard_directory(struct eggsfs_draft *draft)
+{
+	struct inode *dir = draft->dir;
+	bool may_be_empty = !i_size_read(dir) && !atomic_read(&eggsfs_inode_of(dir)->drafts);
+	char text[32];
+	int len;
+
+	if (!may_be_empty && !draft->fs->cluster.is_restricted)
+		return 0;
+	len = scnprintf(text, sizeof(text), ".eggsfs-%llx", draft->content.transient.file);
+	return reserve_name(draft, (struct eggs_name){ dir->i_ino, text, len });
 }
 
 /* The inode of a new file has the number of its transient file. */
@@ -290,8 +306,9 @@ static struct inode *new_file(struct eggsfs_draft *draft, struct file *file, umo
 	draft->content.is_new_file = true;
 	if (!err)
 		err = eggsfs_content_reserve(&draft->content);
-	if (!err && (file->f_flags & O_EXCL))
-		err = reserve_name(draft);
+	if (!err)
+		err = file->f_flags & O_EXCL ? reserve_name(draft, eggsfs_draft_name(draft)) :
+					       guard_directory(draft);
 	if (err)
 		return ERR_PTR(err);
 	inode = make_inode(draft->dir->i_sb, draft->content.transient.file, 0, &new);
@@ -605,11 +622,11 @@ static void leave_name(struct eggsfs_draft *draft)
 {
 	struct eggs_transient old = draft->content.transient;
 
-	if (!draft->is_exclusive || draft->content.stored ||
+	if (!draft->has_reservation || draft->content.stored ||
 	    eggsfs_content_rewrite(&draft->content, draft->content.home))
 		return;
 	eggsfs_abort_now(draft->fs, &old);
-	draft->is_exclusive = false;
+	draft->has_reservation = false;
 }
 
 /* A file that the servers know gets its content all the same: it may have other names. */
@@ -677,7 +694,7 @@ int eggsfs_draft_rename_unknown(struct inode *inode, struct inode *dir, const st
 	if (!err) {
 		set_name(draft, dir, name);
 		if (is_exclusive)
-			err = reserve_name(draft);
+			err = reserve_name(draft, eggsfs_draft_name(draft));
 		else
 			leave_name(draft);
 	}

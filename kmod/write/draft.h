@@ -30,7 +30,7 @@ struct eggsfs_draft {
 	struct eggsfs_claim claim;
 	bool is_unknown; /* only this mount knows the name */
 	bool is_changed; /* other clients do not see all of it */
-	bool is_exclusive; /* the name is reserved */
+	bool has_reservation; /* of its name, or of one that guards its directory */
 	bool is_renamed;
 	bool overwrites; /* all content is new, and may replace any other */
 	bool is_removed; /* the name is gone: never to be published */

@@ -32,8 +32,14 @@ void eggsfs_forget_unknown(struct eggsfs_draft *draft)
 /* The servers know the name, and it stands for this file. */
 static void set_file(struct eggsfs_draft *draft, u64 file)
 {
+	struct eggsfs_inode *dir = eggsfs_inode_of(draft->dir);
+
 	draft->file = file;
-	draft->is_exclusive = false;
+	draft->has_reservation = false;
+	spin_lock(&dir->lock);
+	if (!i_size_read(draft->dir))
+		i_size_write(draft->dir, 1); /* so the next file needs no guard */
+	spin_unlock(&dir->lock);
 	if (file != draft->shown->i_ino)
 		WRITE_ONCE(eggsfs_inode_of(draft->shown)->is_renumbered, true);
 	eggsfs_expire(draft->shown);

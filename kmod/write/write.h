@@ -96,6 +96,8 @@ int eggsfs_set_locks(struct eggsfs *fs, u64 file, u64 client, bool continues,
  */
 ssize_t eggsfs_append(struct inode *inode, u64 dir, loff_t offset, struct iov_iter *from,
 		      loff_t *end);
+/* Fails with -EACCES if the identity of the mount may not change the content of this file. */
+int eggsfs_check_committable(struct inode *inode);
 
 /* policies.c */
 int eggsfs_policies(struct eggsfs *fs, u64 dir, struct eggs_policies *all);

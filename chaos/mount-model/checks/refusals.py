@@ -39,6 +39,23 @@ def refused_bytes_stay_on_the_host_and_the_next_write_fails():
 
 
 @check
+def a_refused_file_never_reads_as_empty():
+    mount, content = OwnMount(), unique_bytes(1, 20_000)
+    cli('policy', 'set', inside(), 'durability', 'fsync')
+    cli('policy', 'set', inside(), 'extent', '20M=16+16')
+    for number in range(100):  # until the mount knows both policies
+        writer = create(path := f'{mount.here}/{number}', content)
+        reader = os.open(path, os.O_RDONLY)
+        outcome(os.close, writer), outcome(os.fsync, reader)
+        error, found = outcome(os.pread, reader, len(content), 0)
+        outcome(os.close, reader)
+        assert error or found == content, f'it has {len(found)} bytes'
+        if 'the bytes are in' in mount.log.read_text():
+            return
+    raise AssertionError('the cluster has refused no file')
+
+
+@check
 def a_replacement_that_meets_a_new_retention_lock_stays_in_the_cluster():
     need_cluster_secret()
     put('f', b'old')

@@ -93,6 +93,12 @@ impl OpenFile {
         }
     }
 
+    /// Another daemon has handed the file over. If no handle may overwrite stored bytes, the
+    /// waiting writes may not either.
+    pub fn on_takeover(&mut self) {
+        self.only_grows = self.fixed_bytes(None) > 0 && !self.appended;
+    }
+
     /// The written ranges that a merge may lay only over holes and zeros, in the current content.
     pub fn guarded_ranges(&self, current: ContentStamp) -> Vec<Range<u64>> {
         let (base, is_guarded) = (self.base_size(), self.only_grows && !self.is_replacement());

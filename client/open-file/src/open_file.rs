@@ -46,7 +46,7 @@ pub struct OpenFile {
     #[serde(skip)]
     pub(crate) is_unaccepted: bool,
     /// Whether a handle that may not overwrite stored bytes has written beyond them.
-    #[serde(skip)]
+    #[serde(skip)] // the next daemon concludes it from the handles
     pub(crate) only_grows: bool,
     /// The changes that other hosts do not see yet, saved or not.
     pub(crate) unshown: ChangedBytes,

@@ -333,3 +333,15 @@ fn mapping_replaces_a_file_whose_bytes_the_policy_protects() {
     file.prepare_writeback(55);
     assert!(file.is_replacement());
 }
+
+#[test]
+fn write_at_the_end_stays_guarded_after_a_takeover() {
+    for (policy, guarded_count) in [(EditPolicy::Append, 1), (EditPolicy::On, 0)] {
+        let mut file = OpenFile::existing(sized(5));
+        let access = WriteAccess::by_policy(policy, WriteMode::ReadWrite, 5);
+        file.on_open(1, access.unwrap());
+        file.on_write(TableOwner(1), WritePosition::At(5), 3);
+        file.on_takeover();
+        assert_eq!(file.guarded_ranges(sized(9)).len(), guarded_count);
+    }
+}

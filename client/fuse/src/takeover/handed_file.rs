@@ -82,7 +82,8 @@ impl HandedFile {
     }
 
     /// The state of the file, still without its content and its draft.
-    pub(super) fn into_state(self) -> FileState {
+    pub(super) fn into_state(mut self) -> FileState {
+        self.core.on_takeover();
         let attributes = OpenAttributes::resume(self.attributes, self.fixed_time, &self.core);
         let mut file = FileState::new(self.core, attributes, self.place);
         (file.opened, file.counted_bytes) = (self.opened, self.counted_bytes);
