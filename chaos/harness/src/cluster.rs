@@ -304,6 +304,16 @@ impl TestCluster {
         kill_process(self.pid(name)?, Signal::KILL).with_context(|| format!("kill {name}"))
     }
 
+    /// Stops a server in order, and waits until its successor has registered.
+    pub fn restart_server(&self, name: &str) -> Result<()> {
+        let before = self.count_registrations(name);
+        kill_process(self.pid(name)?, Signal::TERM).with_context(|| format!("stop {name}"))?;
+        until(&format!("{name} is registered"), COMMAND, || {
+            self.count_registrations(name) > before
+        })
+        .map(drop)
+    }
+
     /// Kills all processes, the supervisor first.
     pub fn kill_everything(&self) -> Result<()> {
         let lock = self.dir().join("run/eggsrun.lock");

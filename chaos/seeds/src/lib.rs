@@ -30,6 +30,10 @@ pub enum SeededTest {
     Transactions,
     /// Copies of random trees, compared by rsync.
     TreeCopies,
+    /// Patterns and rights in local copies.
+    CopyRules,
+    /// Calls of an identity, compared with a local file system.
+    IdentityModel,
     /// Mirrors with damage, rollbacks and interruptions.
     MirrorModel,
 }
@@ -56,6 +60,7 @@ impl SeededTest {
                 707_213,
                 850_161_017,
             ],
+            Self::CopyRules | Self::IdentityModel => &[],
             Self::MountModel => &[],
             Self::Transactions => &[676_903_295],
             Self::Fsx => &[],

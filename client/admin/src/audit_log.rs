@@ -105,6 +105,9 @@ pub struct LoggedChange {
     names: Vec<String>,
     inode: Option<InodeId>,
     refusal: Option<String>,
+    /// Whether the client has read the copy that a snapshot has of this path.
+    #[serde(default)]
+    in_snapshot: bool,
     #[serde(default)]
     paths: Vec<String>,
 }
@@ -153,6 +156,7 @@ impl Display for LoggedChange {
             "{}  {identity}  uid={uid}  {}  {}  {} {paths}",
             self.time, self.peer, self.program, self.change
         );
+        line.extend(self.in_snapshot.then_some("  (in a snapshot)"));
         line.extend(self.refusal.iter().map(|why| format!("  (refused: {why})")));
         // Clients choose names, and must not forge lines with them.
         f.write_str(&show_printable(line))

@@ -5,6 +5,11 @@
 //!
 //! Repair and conversion do change where content is. So only an open uses a cached layout, and
 //! each layout that a reader fetches replaces it.
+//!
+//! An identity may be revoked, or may expire. So it uses the cache only for [`ADMISSION_TRUSTED`]
+//! after a shard has answered it.
+
+use std::time::Duration;
 
 use eggs_cluster::Deadline;
 use eggs_proto::shard::{Dentry, ShardQuery as Q, ShardReply};
@@ -15,6 +20,7 @@ use quick_cache::unsync::Cache;
 
 use crate::client::Inner;
 use crate::error::ClientError;
+use crate::leases::boot_time;
 use crate::memory_cache::bounded_cache;
 use crate::raw::shard::unexpected_reply;
 
@@ -23,11 +29,18 @@ const BYTES_MAX: usize = if cfg!(test) { 4 << 10 } else { 128 << 20 };
 /// Approximate memory of an entry besides its key and value.
 const ENTRY_BYTES: usize = 96;
 
+/// After this time, the next query of an identity goes to its shard.
+const ADMISSION_TRUSTED: Duration = Duration::from_secs(2);
+
 type ShardAnswer = Result<ShardReply, Refusal>;
 
-/// Encoded answers by their encoded queries.
 #[derive(Debug)]
-pub(crate) struct FrozenCache(Mutex<Cache<EncodedMessage, EncodedMessage, AnswerWeighter>>);
+pub(crate) struct FrozenCache {
+    /// Encoded answers by their encoded queries.
+    answers: Mutex<Cache<EncodedMessage, EncodedMessage, AnswerWeighter>>,
+    /// The time since the boot at which the last answered query about a snapshot was sent.
+    admitted: Mutex<Duration>,
+}
 
 type EncodedMessage = Box<[u8]>;
 
@@ -41,22 +54,25 @@ impl Weighter<EncodedMessage, EncodedMessage> for AnswerWeighter {
 
 impl Default for FrozenCache {
     fn default() -> Self {
-        Self(bounded_cache(BYTES_MAX / ENTRY_BYTES / 4, BYTES_MAX, AnswerWeighter).into())
+        Self {
+            answers: bounded_cache(BYTES_MAX / ENTRY_BYTES / 4, BYTES_MAX, AnswerWeighter).into(),
+            admitted: Mutex::default(),
+        }
     }
 }
 
 impl FrozenCache {
     fn get(&self, query: &Q) -> Option<ShardAnswer> {
-        decode(self.0.lock().get(encode(query).as_slice())?).ok()
+        decode(self.answers.lock().get(encode(query).as_slice())?).ok()
     }
 
     fn put(&self, query: &Q, answer: Result<&ShardReply, &Refusal>) {
         let (key, value) = (encode(query), encode(&answer));
-        self.0.lock().insert(key.into(), value.into());
+        self.answers.lock().insert(key.into(), value.into());
     }
 
     fn remove(&self, query: &Q) {
-        self.0.lock().remove(encode(query).as_slice());
+        self.answers.lock().remove(encode(query).as_slice());
     }
 
     /// Returns the cached answer to a query. A walk may end early, as it does on a shard.
@@ -143,7 +159,10 @@ impl Inner {
         query: Q,
         deadline: Deadline,
     ) -> Result<T, ClientError> {
-        let Some(answer) = self.frozen.find_answer(&query) else {
+        let is_admitted = |_: &ShardAnswer| {
+            self.places.is_none() || boot_time() < *self.frozen.admitted.lock() + ADMISSION_TRUSTED
+        };
+        let Some(answer) = self.frozen.find_answer(&query).filter(is_admitted) else {
             return self.query_and_cache(inode, query, deadline).await;
         };
         let reply = answer?;
@@ -161,9 +180,13 @@ impl Inner {
         deadline: Deadline,
     ) -> Result<T, ClientError> {
         let copy = inode.is_read_only().then(|| query.clone());
+        let asked = copy.as_ref().map(|_| boot_time()).unwrap_or_default();
         let answer = self.query(inode.shard(), query, deadline).await;
         match (&copy, &answer) {
-            (Some(query), Ok(reply)) => self.frozen.learn_answer(query, Ok(reply)),
+            (Some(query), Ok(reply)) => {
+                *self.frozen.admitted.lock() = asked;
+                self.frozen.learn_answer(query, Ok(reply));
+            }
             (Some(query), Err(ClientError::Refused(refusal))) => {
                 self.frozen.learn_answer(query, Err(refusal));
             }
@@ -218,7 +241,7 @@ mod tests {
             assert!(cache.find_answer(&lookup(dir, 0)).is_some());
         }
         assert_eq!(cache.find_answer(&lookup(dir, 500)), None);
-        assert!(cache.0.lock().len() * ENTRY_BYTES <= BYTES_MAX);
+        assert!(cache.answers.lock().len() * ENTRY_BYTES <= BYTES_MAX);
     }
 
     #[test]

@@ -174,10 +174,10 @@ pub use eggs_proto::shard::{
 };
 pub use eggs_proto::tree::TreeTotals;
 pub use eggs_proto::{
-    AclKind, AttributeChange, Attributes, BadName, ContentStamp, EncodedAcl, ExpectedFile,
-    FileTime, InodeId, InodeKind, Name, NewAttributes, NewTime, Policy, PolicyKind, PolicySet,
-    PosixAcl, QuotaCharge, QuotaLimits, QuotaUse, Refusal, RetentionPolicy, ShardId, StorageClass,
-    Time, Xattr, XattrMode, XattrName,
+    AclKind, AttributeChange, Attributes, BadName, ContentStamp, DirectorySetting,
+    DirectorySettings, EncodedAcl, ExpectedFile, FileTime, InodeId, InodeKind, Name, NewAttributes,
+    NewTime, Policy, PolicyKind, PolicySet, PosixAcl, QuotaCharge, QuotaLimits, QuotaUse, Refusal,
+    RetentionPolicy, ShardId, StorageClass, Time, Xattr, XattrMode, XattrName,
 };
 pub use eggs_rpc::{AddressError, Credentials, CredentialsError, HostAddress, PeerRole};
 

@@ -239,6 +239,10 @@ pub(crate) const fn is_lost_entry(error: &SyncError) -> bool {
         SyncCause::Damaged(_)
         | SyncCause::NotKept(_)
         | SyncCause::TooDeep
+        | SyncCause::HasSettings(_)
+        | SyncCause::LostSettings(_)
+        | SyncCause::ForeignRoot
+        | SyncCause::TooOpen
         | SyncCause::OtherKind => true,
         SyncCause::Cluster(
             ClientError::SnapshotDamaged { .. } | ClientError::Refused(Refusal::HasSnapshots),

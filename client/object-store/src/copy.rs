@@ -2,7 +2,7 @@
 
 use eggs_client::{ClientError, EntryName, Refusal, RenameEntry, Replace};
 
-use crate::directories::RACES_MAX;
+use crate::directories::{RACES_MAX, RemovalCause};
 use crate::object_error::{is_missing_path, key_error};
 use crate::{BadKey, FoundObject, ObjectError, ObjectKey, ObjectTree, PutCondition};
 
@@ -64,7 +64,7 @@ impl ObjectTree {
                     return Ok(());
                 }
                 Err(ClientError::Refused(Refusal::Exists | Refusal::IsDirectory)) => {
-                    if !self.make_room(dir, to).await? {
+                    if !self.make_room(dir, to, RemovalCause::InTheWay).await? {
                         let key = to.to_string();
                         return Err(ObjectError::Exists { key });
                     }

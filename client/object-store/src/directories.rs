@@ -6,6 +6,8 @@
 //! | with a record | a writer of the key `dir/` | yes | when that key and all below are deleted |
 //! | any other | `mkdir` | while it is empty | when that key and all below are deleted |
 //!
+//! A directory with a setting stays in any case, because the shard refuses to remove it.
+//!
 //! An implicit directory has the access time 0. The mark is an attribute because the coordinator
 //! sets those in the step that makes the directory.
 
@@ -28,6 +30,15 @@ pub(crate) const IMPLICIT: FileTime = FileTime(0);
 pub(crate) const RACES_MAX: u32 = 32;
 /// Most empty directories that make room for one object.
 const EMPTY_MAX: usize = 100_000;
+
+/// Why a tree of empty directories has to go.
+#[derive(Clone, Copy)]
+pub(crate) enum RemovalCause {
+    /// An object needs its name.
+    InTheWay,
+    /// The caller has named its top directory, whose settings may end.
+    Requested,
+}
 
 pub(crate) fn is_implicit(directory: &Attributes) -> bool {
     directory.atime == IMPLICIT
@@ -160,7 +171,7 @@ impl ObjectTree {
         let is_spent = |own: &Attributes| own.size == 0 && is_implicit(own);
         if !found.attributes.as_ref().is_some_and(is_spent)
             || !self.is_unwanted(found.inode).await?
-            || self.is_managed(found.inode).await?
+            || self.keeps_for_ever(found.inode).await?
         {
             return Ok(false);
         }
@@ -169,8 +180,8 @@ impl ObjectTree {
         Ok(true)
     }
 
-    /// Removes an empty directory. Fails with `Changed` if another client has stored its key, or
-    /// has made another directory of this name.
+    /// Removes an empty directory. Fails with `Changed` if another client has stored its key or
+    /// has made another directory of this name, and if the directory has a setting.
     async fn remove_unstored(
         &self,
         parent: InodeId,
@@ -184,16 +195,10 @@ impl ObjectTree {
             .await
     }
 
-    /// Returns true if a directory keeps old versions for ever, or has a policy or a quota of its
-    /// own. A new directory of the same name would not have them.
-    async fn is_managed(&self, dir: InodeId) -> Result<bool, ClientError> {
-        let origins = self.client.policy_origins(dir).await?;
-        let quotas = self.client.quotas(dir).await?;
+    /// Returns true if the old versions in a directory never expire. They need its path.
+    async fn keeps_for_ever(&self, dir: InodeId) -> Result<bool, ClientError> {
         let policy = self.client.policies(dir).await?.retention;
-        Ok(origins.values().any(|origin| *origin == dir)
-            || quotas.iter().any(|one| one.quota.dir == dir)
-            || policy.versioned
-            || policy.keep_ms.is_none())
+        Ok(policy.versioned || policy.keep_ms.is_none())
     }
 
     /// Returns true for an implicit directory without a record.
@@ -204,11 +209,12 @@ impl ObjectTree {
 
     /// Removes the directory that has the name of a key, and the directories in it. Returns false
     /// if the name is no directory. Fails with `InTheWay` if it holds a file, a stored key, a
-    /// version, a snapshot or more than 100,000 directories.
+    /// version, a directory with a setting, or more than 100,000 directories.
     pub(crate) fn make_room<'a>(
         &'a self,
         dir: InodeId,
         key: &'a ObjectKey,
+        cause: RemovalCause,
     ) -> BoxFuture<'a, Result<bool, ObjectError>> {
         Box::pin(async move {
             let top = match self.client.lookup(dir, key.name()).await {
@@ -228,7 +234,11 @@ impl ObjectTree {
                 return Err(key.in_the_way());
             }
             let found = vec![(dir, key.name().clone(), top)];
-            match self.remove_empty(found).await.map_err(key_error(key))? {
+            match self
+                .remove_empty(found, cause)
+                .await
+                .map_err(key_error(key))?
+            {
                 true => Ok(true),
                 false => Err(key.in_the_way()),
             }
@@ -252,6 +262,7 @@ impl ObjectTree {
     async fn remove_empty(
         &self,
         mut found: Vec<(InodeId, Name, InodeId)>,
+        cause: RemovalCause,
     ) -> Result<bool, ClientError> {
         let mut next = 0;
         while let Some((_, _, dir)) = found.get(next).cloned() {
@@ -276,8 +287,14 @@ impl ObjectTree {
                 listing.limit = LIST_ENTRIES_MAX;
             }
         }
-        for (parent, name, dir) in found.iter().rev() {
-            match self.remove_unstored(*parent, name, *dir).await {
+        for (at, (parent, name, dir)) in found.iter().enumerate().rev() {
+            let removed = match (at, cause) {
+                (0, RemovalCause::Requested) => self.client.remove_directory(*parent, name).await,
+                (_, RemovalCause::Requested | RemovalCause::InTheWay) => {
+                    self.remove_unstored(*parent, name, *dir).await
+                }
+            };
+            match removed {
                 Ok(()) => {}
                 Err(error) if error.is_not_found() => {}
                 Err(ClientError::Refused(

@@ -23,7 +23,7 @@ pub enum ObjectError {
     NoTree { tree: String },
     /// EggsFS cannot hold both `a` and `a/b`.
     #[error(
-        "'{key}' cannot be written: a prefix of it is an object, or it is a directory with objects"
+        "'{key}' cannot be written: a prefix of it is an object, or it is a directory with objects or settings"
     )]
     InTheWay { key: String },
     #[error("the key '{key}' is invalid: {why}")]

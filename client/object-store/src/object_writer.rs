@@ -8,7 +8,7 @@ use eggs_client::{
 };
 use futures::future::{BoxFuture, try_join_all};
 
-use crate::directories::RACES_MAX;
+use crate::directories::{RACES_MAX, RemovalCause};
 use crate::object_error::{is_missing_path, key_error};
 use crate::record::{StoredRecord, encode_parts};
 use crate::{
@@ -234,7 +234,11 @@ impl ObjectWriter {
             (Refusal::Changed, _) => Err(ObjectError::Changed { key }),
             (Refusal::NotFound, _) => Ok(None),
             (Refusal::Exists | Refusal::IsDirectory, _) => {
-                match self.tree.make_room(self.dir, &self.key).await? {
+                match self
+                    .tree
+                    .make_room(self.dir, &self.key, RemovalCause::InTheWay)
+                    .await?
+                {
                     true => Ok(None),
                     false => Err(ObjectError::Exists { key }),
                 }

@@ -2,6 +2,7 @@
 
 use eggs_client::{ClientError, FileTime, Policy, Refusal, RetentionPolicy};
 
+use crate::directories::RemovalCause;
 use crate::key::text_of;
 use crate::object_error::key_error;
 use crate::{ObjectError, ObjectKey, ObjectTree, Versioning};
@@ -66,7 +67,7 @@ impl ObjectTree {
         let dir = dir
             .map_err(key_error(key))?
             .ok_or_else(|| key.not_found())?;
-        if !self.make_room(dir, key).await? {
+        if !self.make_room(dir, key, RemovalCause::Requested).await? {
             return Err(key.not_found());
         }
         if tree.versioning == Versioning::Off {

@@ -13,7 +13,7 @@ use tokio::sync::OnceCell;
 use crate::changes::find_entries;
 use crate::error::{EntryResult, of_source};
 use crate::files::FileJob;
-use crate::owners::OWNER_BITS;
+use crate::owners::{OWNER_BITS, READ_BITS, narrowed_mode};
 use crate::target::{self, ScratchDirectories, is_temporary, partial_name};
 use crate::top::{SyncRun, TRANSIT_MIB};
 use crate::{
@@ -35,10 +35,31 @@ pub(crate) struct DirectoryJob {
     /// What interrupted copies have left of its files. They can resume from there.
     leftovers: RefCell<Vec<Name>>,
     pub(crate) has_failed: Cell<bool>,
+    /// Whether some of its entries are [`LaterWork`].
+    waits: Cell<bool>,
+}
+
+/// What follows the walk.
+#[derive(Default)]
+struct LaterWork {
+    /// The names of hard links. Only then are all names of each file known.
+    linked: RefCell<Vec<FileJob>>,
+    /// The entries that a quota has refused.
+    postponed: RefCell<Vec<FileJob>>,
+    /// The directories above all of these, by their depth.
+    waiting: RefCell<BTreeMap<usize, Vec<Rc<DirectoryJob>>>>,
+}
+
+enum PlacedEntry {
+    /// The entry is copied, or its failure is reported.
+    Done,
+    /// The directory exists, and its entries come next.
+    Directory(Box<DirectoryJob>),
+    Postponed(FileJob),
 }
 
 impl DirectoryJob {
-    fn new(path: PathBuf, source: NodeRef, target: NodeRef) -> Self {
+    pub(crate) fn new(path: PathBuf, source: NodeRef, target: NodeRef) -> Self {
         Self {
             path,
             source,
@@ -49,6 +70,7 @@ impl DirectoryJob {
             opened: OnceCell::new(),
             leftovers: RefCell::default(),
             has_failed: Cell::default(),
+            waits: Cell::default(),
         }
     }
 }
@@ -81,42 +103,61 @@ impl SyncRun<'_> {
                 .await
                 .map_err(|it| self.locate_fault(it, path))?,
         };
-        // Hard links come last, when all names of each file are known. Their directories wait.
-        let (linked, waiting) = (
-            RefCell::new(Vec::new()),
-            RefCell::new(BTreeMap::<_, Vec<_>>::new()),
-        );
-        let enter = async |dir: DirectoryJob| {
-            let dir = Rc::new(dir);
-            let (links, below) = Box::pin(self.sync_entries(&dir)).await?;
-            let has_links = !links.is_empty();
-            linked.borrow_mut().extend(links);
-            Ok(((dir, has_links), below))
-        };
-        let leave = async |(dir, has_links): (Rc<DirectoryJob>, bool), below: Vec<bool>| {
-            if !has_links && !below.contains(&true) {
-                return self.finish_directory(dir).await.map(|()| false);
+        let later = LaterWork::default();
+        self.walk_tree(top, &later).await?;
+        self.room.begin_last_attempts();
+        let postponed = later.postponed.take();
+        if !postponed.is_empty() {
+            self.room.await_totals().await;
+        }
+        let (dirs, files): (Vec<_>, _) = postponed
+            .into_iter()
+            .partition(|it| it.source.is_directory());
+        for job in dirs {
+            if let PlacedEntry::Directory(dir) = self.place_entry(job).await? {
+                self.walk_tree(*dir, &later).await?;
             }
-            waiting
-                .borrow_mut()
-                .entry(dir.path.iter().count())
-                .or_default()
-                .push(dir);
-            Ok(true)
-        };
-        fold_tree(top, enter, leave).await?;
-        self.sync_linked(linked.take()).await?;
+        }
+        self.sync_linked([files, later.linked.take()].concat())
+            .await?;
         // The deepest ones come first, because a mode may close the way to them.
-        for level in waiting.take().into_values().rev() {
+        for level in later.waiting.take().into_values().rev() {
             run_each(level, async |dir| self.finish_directory(dir).await).await?;
         }
         Ok(())
     }
 
-    fn is_included(&self, path: &Path, node: &TreeNode) -> bool {
+    async fn walk_tree(&self, top: DirectoryJob, later: &LaterWork) -> Result<(), SyncError> {
+        let enter = async |dir: DirectoryJob| {
+            let dir = Rc::new(dir);
+            let below = Box::pin(self.sync_entries(&dir, later)).await?;
+            Ok((dir, below))
+        };
+        let leave = async |dir: Rc<DirectoryJob>, below: Vec<bool>| {
+            if !dir.waits.get() && !below.contains(&true) {
+                return self.finish_directory(dir).await.map(|()| false);
+            }
+            self.tolerate(
+                dir.scratch
+                    .remove_all(&dir.target)
+                    .await
+                    .map_err(Into::into),
+                &dir.path,
+            )?;
+            let mut waiting = later.waiting.borrow_mut();
+            waiting
+                .entry(dir.path.iter().count())
+                .or_default()
+                .push(dir);
+            Ok(true)
+        };
+        fold_tree(top, enter, leave).await.map(drop)
+    }
+
+    pub(crate) fn is_included(&self, path: &Path, node: &TreeNode) -> bool {
         let (only, mut patterns) = (self.options.only, self.options.exclude.iter());
         (path.starts_with(only) || only.starts_with(path))
-            && !patterns.any(|it| it.matches(path, node))
+            && !patterns.any(|it| it.matches(path, node.is_directory()))
     }
 
     /// Returns the names of the source to look at, and the entries of the target for them.
@@ -126,6 +167,10 @@ impl SyncRun<'_> {
     ) -> EntryResult<(BTreeMap<Name, EntryPair>, DirectoryListing)> {
         if dir.path.iter().count() > DEPTH_MAX {
             return Err(of_source(SyncCause::TooDeep));
+        }
+        // This comes before any change below the directory, however deep.
+        if !dir.is_new && self.narrowed_access(dir) != (dir.target.facts.mode, None) {
+            self.open_directory(dir).await?;
         }
         let mut pairs = list_changes(dir.base.as_deref(), Some(&dir.source))
             .await
@@ -156,12 +201,12 @@ impl SyncRun<'_> {
         Ok((pairs, live))
     }
 
-    /// Copies the entries of one directory. Returns the names of hard links, and the
-    /// subdirectories.
+    /// Copies the entries of one directory, and returns its subdirectories.
     async fn sync_entries(
         &self,
         dir: &Rc<DirectoryJob>,
-    ) -> Result<(Vec<FileJob>, Vec<DirectoryJob>), SyncError> {
+        later: &LaterWork,
+    ) -> Result<Vec<DirectoryJob>, SyncError> {
         if dir.is_new {
             self.count_entry(EntryAction::Create, &dir.source, &dir.path)?;
         }
@@ -170,57 +215,80 @@ impl SyncRun<'_> {
             .unwrap_or_default();
         let (mut extra, mut jobs) = (Vec::new(), Vec::new());
         for (name, EntryPair { old: base, new }) in pairs {
-            let (path, mut live) = (join_name(&dir.path, &name), present.remove(&name));
-            if !new
-                .iter()
-                .chain(&live)
-                .all(|node| self.is_included(&path, node))
-            {
-                continue;
-            }
+            let (path, live) = (join_name(&dir.path, &name), present.remove(&name));
+            let new = new.filter(|node| self.is_included(&path, node));
             if let Some(NodePlace::Unreadable(cause)) = new.as_ref().map(|it| &it.place) {
                 self.tolerate::<()>(Err(of_source(cause.clone())), &path)?;
                 continue;
             }
-            let is_in_the_way = |live: &mut NodeRef| {
+            let is_in_the_way = |live: &NodeRef| {
                 new.as_ref()
                     .is_none_or(|new| new.is_directory() != live.is_directory())
             };
-            match (live.take_if(is_in_the_way), self.options.extra) {
-                (Some(live), ExtraEntries::Remove) => extra.push((name.clone(), live)),
-                (Some(_), ExtraEntries::Keep) if new.is_some() => {
-                    self.tolerate::<()>(Err(SyncCause::OtherKind.into()), &path)?;
-                    continue;
-                }
-                (Some(_), ExtraEntries::Keep) | (None, _) => {}
-            }
-            jobs.extend(new.map(|source| FileJob {
+            let in_the_way = live.clone().filter(is_in_the_way);
+            let job = new.map(|source| FileJob {
                 dir: dir.clone(),
-                name,
+                name: name.clone(),
                 source,
                 base,
-                live,
-            }));
+                live: live.filter(|_| in_the_way.is_none()),
+            });
+            match in_the_way {
+                None => jobs.extend(job),
+                Some(live) => extra.push((name, live, job)),
+            }
         }
         // This frees space for the new files.
-        run_each(extra, async |(name, live)| {
-            Box::pin(self.remove_extra(dir, &name, live)).await
+        let jobs = RefCell::new(jobs);
+        run_each(extra, async |(name, live, job)| {
+            let path = join_name(&dir.path, &name);
+            let may_go =
+                self.options.extra == ExtraEntries::Remove && self.is_included(&path, &live);
+            if may_go && Box::pin(self.remove_extra(dir, &name, live)).await? {
+                jobs.borrow_mut().extend(job);
+            } else if job.is_some() {
+                self.tolerate::<()>(Err(SyncCause::OtherKind.into()), &path)?;
+            }
+            Ok::<_, SyncError>(())
         })
         .await?;
-        let (linked, jobs): (Vec<_>, Vec<_>) = jobs.into_iter().partition(FileJob::has_links);
+        let (linked, jobs): (Vec<_>, _) = jobs.take().into_iter().partition(FileJob::has_links);
+        dir.waits.set(!linked.is_empty());
+        later.linked.borrow_mut().extend(linked);
         let below = RefCell::new(Vec::new());
         let place = async |job: FileJob| {
-            let _permit = self.admit_entry(job.source.facts.size).await;
-            if !job.source.is_directory() {
-                return Box::pin(self.sync_file(&[job], &RefCell::default())).await;
+            match self.place_entry(job).await? {
+                PlacedEntry::Done => {}
+                PlacedEntry::Directory(dir) => below.borrow_mut().push(*dir),
+                PlacedEntry::Postponed(job) => {
+                    dir.waits.set(true);
+                    later.postponed.borrow_mut().push(job);
+                }
             }
-            let provided =
-                self.tolerate(Box::pin(self.provide_directory(&job)).await, &job.path())?;
-            below.borrow_mut().extend(provided);
             Ok(())
         };
         run_each(jobs, place).await?;
-        Ok((linked, below.take()))
+        Ok(below.take())
+    }
+
+    /// Copies an entry that is no hard link.
+    async fn place_entry(&self, job: FileJob) -> Result<PlacedEntry, SyncError> {
+        let _permit = self.admit_entry(job.source.facts.size).await;
+        if !job.source.is_directory() {
+            let names = std::slice::from_ref(&job);
+            return Ok(
+                match Box::pin(self.sync_file(names, &RefCell::default())).await? {
+                    true => PlacedEntry::Done,
+                    false => PlacedEntry::Postponed(job),
+                },
+            );
+        }
+        let provide = async || Box::pin(self.provide_directory(&job)).await;
+        let Some(provided) = self.room.add_entry(provide).await else {
+            return Ok(PlacedEntry::Postponed(job));
+        };
+        let provided = self.tolerate(provided, &job.path())?;
+        Ok(provided.map_or(PlacedEntry::Done, |dir| PlacedEntry::Directory(dir.into())))
     }
 
     async fn provide_directory(&self, job: &FileJob) -> EntryResult<DirectoryJob> {
@@ -258,12 +326,23 @@ impl SyncRun<'_> {
     /// Lets the owner change the entries. What has become private does not stay readable meanwhile.
     pub(crate) async fn open_directory(&self, dir: &DirectoryJob) -> EntryResult<()> {
         let open = async || {
-            if self.is_dry() || !dir.path.starts_with(self.options.only) {
-                return Ok(());
+            let (live, (mode, uid)) = (&dir.target.facts, self.narrowed_access(dir));
+            if !self.rights.may_own(live.uid) {
+                return match (live.mode & !mode & READ_BITS, uid) {
+                    (0, None) => Ok(()),
+                    _ => Err(SyncCause::TooOpen.into()),
+                };
             }
-            let closed = !dir.source.facts.mode & 0o077;
-            self.set_working_mode(&dir.target, dir.target.facts.mode & !closed)
-                .await
+            let mode = mode
+                | if self.rights.is_limited() {
+                    OWNER_BITS
+                } else {
+                    0
+                };
+            if (mode, uid) != (live.mode, None) && !self.is_dry() && self.is_within_only(dir) {
+                target::set_access(&dir.target, mode, uid).await?;
+            }
+            Ok(())
         };
         dir.opened
             .get_or_try_init(|| Box::pin(open()))
@@ -271,16 +350,22 @@ impl SyncRun<'_> {
             .copied()
     }
 
-    async fn set_working_mode(&self, dir: &TreeNode, mode: u32) -> EntryResult<()> {
-        let mode = if self.rights.is_limited() {
-            mode | OWNER_BITS
-        } else {
-            mode
-        };
-        if mode != dir.facts.mode && self.rights.may_own(dir.facts.uid) {
-            target::set_mode(dir, mode).await?;
+    /// The mode of a directory while the copy works below it, and its owner if that differs.
+    /// Neither its old owner nor its new one may get at both the old and the new entries.
+    fn narrowed_access(&self, dir: &DirectoryJob) -> (u32, Option<u32>) {
+        let live = &dir.target.facts;
+        if !self.is_within_only(dir) {
+            return (live.mode, None);
         }
-        Ok(())
+        let wanted = self.choose_facts(&dir.source, Some(&dir.target)).facts;
+        let changes_hands = live.uid != wanted.uid && !self.rights.is_limited();
+        let uid = (changes_hands && live.uid != 0 && !wanted.is_public()).then_some(0);
+        (narrowed_mode(live, &wanted), uid)
+    }
+
+    /// The directories that only lead to the requested entry stay as they are.
+    fn is_within_only(&self, dir: &DirectoryJob) -> bool {
+        dir.path.starts_with(self.options.only)
     }
 
     async fn finish_directory(&self, dir: Rc<DirectoryJob>) -> Result<(), SyncError> {
@@ -306,8 +391,7 @@ impl SyncRun<'_> {
             self.choose_facts(&dir.source, Some(&dir.target)),
         );
         let has_rights = live.has_rights_of(&wanted.facts);
-        // The directories that only lead to the requested entry stay as they are.
-        let is_above = !dir.is_new && !dir.path.starts_with(self.options.only);
+        let is_above = !dir.is_new && !self.is_within_only(dir);
         if is_above || (has_rights && !self.rights.may_own(live.uid)) {
             return Ok(EntryAction::Keep);
         }
@@ -322,74 +406,4 @@ impl SyncRun<'_> {
             EntryAction::Change
         })
     }
-
-    async fn remove_extra(
-        &self,
-        dir: &DirectoryJob,
-        name: &Name,
-        live: NodeRef,
-    ) -> Result<(), SyncError> {
-        let path = join_name(&dir.path, name);
-        if self
-            .tolerate(self.open_directory(dir).await, &dir.path)?
-            .is_none()
-        {
-            return Ok(());
-        }
-        let top = ExtraEntry {
-            dir: dir.target.clone(),
-            name: name.clone(),
-            node: live.clone(),
-            path: path.clone(),
-        };
-        let enter = async |entry: ExtraEntry| {
-            let _permit = self.admit_entry(0).await;
-            let listed =
-                self.tolerate(Box::pin(self.list_extra(&entry.node)).await, &entry.path)?;
-            let count = listed.as_ref().map(BTreeMap::len);
-            let below = listed.into_iter().flatten().map(|(name, node)| ExtraEntry {
-                dir: entry.node.clone(),
-                path: join_name(&entry.path, &name),
-                name,
-                node,
-            });
-            let below = Vec::from_iter(below.filter(|it| self.is_included(&it.path, &it.node)));
-            Ok(((entry, count), below))
-        };
-        // A directory stays if one of its entries does.
-        let leave = async |(entry, count): (ExtraEntry, Option<usize>), below: Vec<bool>| {
-            if count != Some(below.len()) || below.contains(&false) {
-                return Ok(false);
-            }
-            let _permit = self.admit_entry(0).await;
-            let removed =
-                Box::pin(target::remove_entry(&entry.dir, &entry.name, &entry.node)).await;
-            Ok(self
-                .tolerate(removed.map_err(Into::into), &entry.path)?
-                .is_some())
-        };
-        if self.is_dry() || fold_tree(top, enter, leave).await? {
-            self.count_entry(EntryAction::Remove, &live, &path)?;
-        }
-        Ok(())
-    }
-
-    async fn list_extra(&self, node: &TreeNode) -> EntryResult<DirectoryListing> {
-        if !node.is_directory() {
-            return Ok(DirectoryListing::new());
-        }
-        if let Some(dir) = node.in_cluster() {
-            dir.client().check_removable(dir.attributes.inode).await?;
-        }
-        self.set_working_mode(node, node.facts.mode).await?;
-        Ok(node.list_entries().await?)
-    }
-}
-
-/// An entry of the target that has to go.
-struct ExtraEntry {
-    dir: NodeRef,
-    name: Name,
-    node: NodeRef,
-    path: PathBuf,
 }

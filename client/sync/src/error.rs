@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use eggs_client::{ClientError, Refusal};
+use eggs_client::{ClientError, DirectorySettings, Refusal};
 
 /// One of the two trees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +50,22 @@ pub enum SyncCause {
     /// A directory is where a file belongs, or the reverse.
     #[error("only one of source and target is a directory; remove the target, or give --delete")]
     OtherKind,
+    /// A directory would have to go, and its settings with it.
+    #[error("the directory has {0}, so it stays; `eggscli rm -r` removes it if you mean to")]
+    HasSettings(DirectorySettings),
+    /// A restored directory is not the one that had these settings.
+    #[error(
+        "its content is restored, but the original directory also had {0}; set that again, or move the original back"
+    )]
+    LostSettings(DirectorySettings),
+    /// A restore would show the files of one directory to the identity of another one.
+    #[error(
+        "the root of an identity was moved to this path after the snapshot, and would get the files of another directory; move it away first"
+    )]
+    ForeignRoot,
+    /// The copy cannot take away rights that the source does not give.
+    #[error("it is open to users who cannot read its source, and only its owner may change that")]
+    TooOpen,
     /// The tree is deeper than a cluster allows.
     #[error("it is more than 4,096 directories deep")]
     TooDeep,
@@ -74,6 +90,13 @@ impl From<Refusal> for SyncCause {
 }
 
 impl SyncCause {
+    pub(crate) const fn exceeds_quota(&self) -> bool {
+        matches!(
+            self,
+            Self::Cluster(ClientError::Refused(Refusal::QuotaExceeded))
+        )
+    }
+
     /// Returns true if the other entries would fail in the same way.
     pub const fn is_outage(&self) -> bool {
         use ClientError::{Deadline, Unauthorized, Unreachable};

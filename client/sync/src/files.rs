@@ -19,6 +19,7 @@ use crate::{
 };
 
 /// A name of the source, and what it refers to in the base and at the target.
+#[derive(Clone)]
 pub(crate) struct FileJob {
     pub(crate) dir: Rc<DirectoryJob>,
     pub(crate) name: Name,
@@ -51,7 +52,7 @@ impl FileJob {
 }
 
 impl SyncRun<'_> {
-    /// Copies the names that are hard links on either side.
+    /// Copies the names that are hard links on either side, and those that were postponed.
     pub(crate) async fn sync_linked(&self, jobs: Vec<FileJob>) -> Result<(), SyncError> {
         let (mut groups, mut singles) = (HashMap::<_, Vec<_>>::new(), Vec::new());
         for job in jobs {
@@ -63,23 +64,32 @@ impl SyncRun<'_> {
         let claimed = ClaimedFiles::default();
         let sync = async |names: Vec<FileJob>| {
             let _permit = self.admit_entry(names[0].source.facts.size).await;
-            Box::pin(self.sync_file(&names, &claimed)).await
+            Box::pin(self.sync_file(&names, &claimed)).await.map(drop)
         };
-        run_each(groups.into_values().chain(singles), sync).await
+        // Files that shrink make room in a quota for those that grow.
+        let grows = |job: &FileJob| {
+            job.live
+                .as_ref()
+                .is_none_or(|it| it.facts.size < job.source.facts.size)
+        };
+        let all = groups.into_values().chain(singles);
+        let (growing, others): (Vec<_>, _) = all.partition(|names| names.iter().any(grows));
+        run_each(others, &sync).await?;
+        run_each(growing, &sync).await
     }
 
-    /// Copies all names of one file, symlink or special file.
+    /// Copies all names of one file, symlink or special file. Returns false if it is postponed.
     pub(crate) async fn sync_file(
         &self,
         names: &[FileJob],
         claimed: &ClaimedFiles,
-    ) -> Result<(), SyncError> {
+    ) -> Result<bool, SyncError> {
         let mut kept = None;
         for job in names {
             let Some(found) =
                 self.tolerate(self.keep_file(job, names, claimed).await, &job.path())?
             else {
-                return Ok(());
+                return Ok(true);
             };
             if let Some(action) = found {
                 kept = Some((job, action));
@@ -93,9 +103,12 @@ impl SyncRun<'_> {
                 self.count_entry(action, &job.source, &job.path())?;
                 continue;
             }
-            let placed = match model {
+            let place = async || match model {
                 Some(model) => Box::pin(self.link_name(job, model)).await,
                 None => Box::pin(self.write_name(job)).await,
+            };
+            let Some(placed) = self.room.add_entry(place).await else {
+                return Ok(false);
             };
             let exists = matches!(placed, Ok(()) | Err(EntryFault(_, SyncCause::NotKept(_))));
             self.tolerate(placed, &job.path())?;
@@ -111,9 +124,12 @@ impl SyncRun<'_> {
                 .live
                 .as_ref()
                 .map_or(EntryAction::Create, |_| EntryAction::Change);
+            if job.live.is_some() {
+                self.room.note_freed();
+            }
             self.count_entry(action, &job.source, &job.path())?;
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Gives the file at the target its attributes. Returns `None` if it has to be replaced.
@@ -183,8 +199,10 @@ impl SyncRun<'_> {
 
     async fn free_name(&self, job: &FileJob) -> EntryResult<()> {
         self.open_directory(&job.dir).await?;
-        if let Some(live) = &job.live {
-            target::remove_entry(&job.dir.target, &job.name, live).await?;
+        if let Some(live) = &job.live
+            && target::remove_entry(&job.dir.target, &job.name, live).await?
+        {
+            self.room.note_freed();
         }
         Ok(())
     }

@@ -9,17 +9,20 @@
 //!
 //! **Invariant:** an entry is removed only after its source directory was listed without an error.
 //!
-//! Read `directories.rs` first.
+//! **Invariant:** a copy narrows rights first and widens them last (ADR 124).
 
 mod changes;
 mod directories;
 mod error;
+mod extra;
 mod files;
 mod filter;
 mod node;
 mod options;
+mod originals;
 mod owners;
 mod restore;
+mod room;
 mod single_file;
 mod source;
 mod target;
@@ -27,7 +30,7 @@ mod top;
 
 pub use changes::{EntryPair, FormerContent, FormerEntry, list_changes};
 pub use error::{SyncCause, SyncError, SyncSide};
-pub use filter::ExcludePattern;
+pub use filter::{BadPattern, ExcludePattern};
 pub use node::{
     DirectoryListing, FileLinks, NodeFacts, NodePlace, NodeRef, StoredContent, TreeNode, join_name,
 };

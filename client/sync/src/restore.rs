@@ -1,104 +1,67 @@
 //! Makes a writable tree equal to a frozen one of the same cluster, without copying content.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::pin::pin;
 
 use eggs_client::{
     Client, ClientError, EntryName, EntryPath, OptionalResult as _, Refusal, RenameEntry, Replace,
-    fold_tree,
 };
-use eggs_proto::{InodeId, Name};
+use eggs_proto::InodeId;
 use futures::future::{Either, select};
 
 use crate::SyncSide::{Source, Target};
+use crate::originals::DirectorySurvey;
 use crate::target::random_name;
 use crate::{
-    ContentCheck, ContentReuse, ExtraEntries, OwnerRule, SyncCounts, SyncError, SyncTarget,
-    Synchronizer, TreeNode, join_name,
+    ContentCheck, ContentReuse, ExtraEntries, OwnerRule, SyncCounts, SyncError, SyncSide,
+    SyncTarget, Synchronizer, TreeNode,
 };
 
 impl Synchronizer<'_> {
-    async fn sync_frozen(
-        &self,
-        client: &Client,
-        source: InodeId,
-        target: SyncTarget,
-        path: &Path,
-    ) -> Result<SyncCounts, SyncError> {
-        let exact = Self {
+    /// The options of a copy that is exact, and shares all content.
+    fn to_exact(self) -> Self {
+        Self {
             extra: ExtraEntries::Remove,
             check: ContentCheck::Bytes,
             reuse: ContentReuse::Always,
             owners: OwnerRule::Any,
-            ..*self
-        };
-        let source = TreeNode::open_cluster(client, source)
-            .await
-            .map_err(Source.failed_at(path))?;
-        Box::pin(exact.sync_tree(source, target, [path; 2])).await
+            ..self
+        }
     }
 
     /// Makes the directory `target`, whose path is `path`, equal to the frozen directory `source`.
-    /// Other clients see the changes one by one.
+    /// Other clients see the changes one by one. A directory that was removed or moved comes back
+    /// with its settings, or fails with [`LostSettings`](crate::SyncCause::LostSettings).
     ///
     /// # Errors
-    /// `NotFound` if the source lacks [`Synchronizer::only`], and `HasSnapshots` if a directory
-    /// with snapshots would have to go. Nothing has changed after these. Also those of
-    /// [`Synchronizer::sync_tree`].
+    /// `NotFound` if the source lacks [`Synchronizer::only`], `HasSnapshots` if a directory with
+    /// snapshots would have to go, and `ForeignRoot` if an identity would get the files of another
+    /// directory. Nothing has changed after these. Also those of [`Synchronizer::sync_tree`].
     pub async fn restore_tree(
         &self,
         client: &Client,
         source: InodeId,
         (target, path): (InodeId, &Path),
     ) -> Result<SyncCounts, SyncError> {
-        // Each job has a live directory, and its name in the frozen directory above, if any.
-        let check = async |dir, frozen: Option<(InodeId, Option<Name>)>, below: &Path| {
-            let frozen = match frozen {
-                Some((above, Some(name))) => client
-                    .lookup(above, &name)
-                    .await
-                    .if_found()?
-                    .map(|it| it.inode)
-                    .filter(|it| it.is_directory()),
-                top => top.map(|(inode, _)| inode),
-            };
-            if frozen.is_none() {
-                client.check_removable(dir).await?;
-            }
-            let entries = client
-                .list_subdirectories(dir, usize::MAX)
-                .await?
-                .into_iter();
-            let jobs = entries.map(|it| {
-                (
-                    join_name(below, &it.name),
-                    it.dentry.inode,
-                    frozen.map(|above| (above, Some(it.name))),
-                )
-            });
-            Ok::<_, ClientError>((
-                (),
-                Vec::from_iter(
-                    jobs.filter(|it| it.0.starts_with(self.only) || self.only.starts_with(&it.0)),
-                ),
-            ))
+        let open = async |inode, side: SyncSide| {
+            let node = TreeNode::open_cluster(client, inode).await;
+            node.map_err(side.failed_at(path))
         };
-        let enter = async |(below, dir, frozen): (PathBuf, _, _)| {
-            Box::pin(check(dir, frozen, &below))
-                .await
-                .map_err(Target.failed_at(&path.join(&below)))
-        };
-        fold_tree(
-            (PathBuf::new(), target, Some((source, None))),
-            enter,
-            async |(), _| Ok(()),
-        )
-        .await?;
-        let top = TreeNode::open_cluster(client, target)
-            .await
-            .map_err(Target.failed_at(path))?;
-        self.sync_frozen(client, source, SyncTarget::Existing(top), path)
-            .await
+        let (exact, frozen) = (self.to_exact(), open(source, Source).await?);
+        let mut live = open(target, Target).await?;
+        let top = SyncTarget::Existing(live.clone());
+        let mut run = exact.begin_run(&frozen, &top, [path; 2]).await?;
+        let survey = DirectorySurvey::take(client, [source, target], [path, self.only]);
+        let survey = Box::pin(survey).await?;
+        if run.is_dry() {
+            run.returning = survey.returning().collect();
+        } else if survey.has_settings() {
+            run.return_originals(client, &survey, [&frozen, &live])
+                .await?;
+            live = open(target, Target).await?;
+        }
+        Box::pin(run.sync_top(frozen, SyncTarget::Existing(live))).await?;
+        Ok(run.counts.take())
     }
 
     /// Makes a new directory that is equal to the frozen directory `source`. It appears whole or
@@ -126,12 +89,13 @@ impl Synchronizer<'_> {
         if find(&target.name).await?.is_some() {
             return Err(failed(Refusal::Exists.into()));
         }
-        let filling = Box::pin(self.sync_frozen(
-            client,
-            source,
-            SyncTarget::New(parent, hidden.clone()),
-            &target.path,
-        ));
+        let frozen = TreeNode::open_cluster(client, source).await;
+        let (exact, frozen) = (
+            self.to_exact(),
+            frozen.map_err(Source.failed_at(&target.path))?,
+        );
+        let new = SyncTarget::New(parent, hidden.clone());
+        let filling = Box::pin(exact.sync_tree(frozen, new, [&target.path; 2]));
         let mut result = match select(filling, pin!(interruption)).await {
             Either::Left((filled, _)) => filled.map(Some),
             Either::Right(_) => Ok(None),

@@ -7,13 +7,14 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use eggs_client::{Client, FollowLast, OptionalResult as _, Refusal, RunMode};
-use eggs_proto::{DEPTH_MAX, InodeId, Name};
+use eggs_proto::{DEPTH_MAX, InodeId, Name, XattrName};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::SyncSide::{Source, Target};
 use crate::error::{EntryFault, EntryResult};
 use crate::node::to_name;
-use crate::owners::{OwnerRights, WantedFacts, is_system_xattr};
+use crate::owners::{OwnerRights, WantedFacts, is_label, is_system_xattr};
+use crate::room::QuotaRoom;
 use crate::source::descriptor_path;
 use crate::{
     EntryAction, ExtraEntries, NodePlace, NodeRef, SyncCause, SyncCounts, SyncError, SyncEvent,
@@ -134,16 +135,27 @@ impl Synchronizer<'_> {
         target: SyncTarget,
         paths: [&Path; 2],
     ) -> Result<SyncCounts, SyncError> {
+        let run = self.begin_run(&source, &target, paths).await?;
+        Box::pin(run.sync_top(source, target)).await?;
+        Ok(run.counts.take())
+    }
+
+    /// Checks the top directories, and changes nothing.
+    pub(crate) async fn begin_run<'a>(
+        &'a self,
+        source: &NodeRef,
+        target: &SyncTarget,
+        paths: [&'a Path; 2],
+    ) -> Result<SyncRun<'a>, SyncError> {
         let client = target.nearest().in_cluster().map(|it| it.client());
         let run = SyncRun::new(self, OwnerRights::new(self.owners, client), paths);
-        self.check_target(&source, &target)
+        self.check_target(source, target)
             .await
             .map_err(Target.failed_at(paths[1]))?;
         let only = source.find_path(self.only).await;
         let only = only.and_then(|found| found.ok_or(Refusal::NotFound.into()));
         only.map_err(|cause| run.locate_fault(EntryFault(Source, cause), self.only))?;
-        Box::pin(run.sync_top(source, target)).await?;
-        Ok(run.counts.take())
+        Ok(run)
     }
 
     async fn check_target(&self, source: &NodeRef, target: &SyncTarget) -> Result<(), SyncCause> {
@@ -166,6 +178,9 @@ pub(crate) struct SyncRun<'a> {
     pub(crate) options: &'a Synchronizer<'a>,
     pub(crate) rights: OwnerRights,
     pub(crate) counts: RefCell<SyncCounts>,
+    pub(crate) room: QuotaRoom,
+    /// The directories that a dry run of a restore would move back before it copies.
+    pub(crate) returning: Vec<InodeId>,
     tops: [&'a Path; 2],
     transit: Semaphore,
 }
@@ -180,6 +195,8 @@ impl<'a> SyncRun<'a> {
             options,
             rights,
             counts: RefCell::default(),
+            room: QuotaRoom::default(),
+            returning: Vec::new(),
             tops,
             transit: Semaphore::new(TRANSIT_MIB),
         }
@@ -249,13 +266,12 @@ impl<'a> SyncRun<'a> {
         if let NodePlace::Local(_) = source.place {
             xattrs.retain(|it| !is_system_xattr(it));
         }
-        // What a local system has added by itself stays.
-        for own in live
-            .iter()
-            .filter(|it| it.inode().is_none())
-            .flat_map(|it| &it.facts.xattrs)
-        {
-            if (is_system_xattr(own) || own.name.as_bytes() == b"security.selinux")
+        xattrs.retain(|it| self.rights.may_set_xattr(it));
+        // What a local system has added by itself stays, and so does what only root can remove.
+        let is_local = live.is_some_and(|it| it.inode().is_none());
+        for own in live.iter().flat_map(|it| &it.facts.xattrs) {
+            let is_added = is_local && (is_system_xattr(own) || is_label(own));
+            if (is_added || !self.rights.may_set_xattr(own))
                 && let Err(at) = xattrs.binary_search_by(|it| it.name.cmp(&own.name))
             {
                 xattrs.insert(at, own.clone());
@@ -297,14 +313,11 @@ impl<'a> SyncRun<'a> {
             let lost = "its time, which is not between the years 1678 and 2262".to_owned();
             self.tolerate::<()>(Err(SyncCause::NotKept(lost).into()), path)?;
         }
-        if let Some(lost) = node
-            .facts
-            .xattrs
-            .iter()
-            .find(|it| !wanted.facts.xattrs.contains(it))
-        {
+        let is_kept = |name: &XattrName| wanted.facts.xattrs.iter().any(|it| it.name == *name);
+        let mut xattrs = node.facts.xattrs.iter();
+        if let Some(lost) = xattrs.find(|it| !is_kept(&it.name) && !is_label(it)) {
             self.tolerate::<()>(
-                Err(SyncCause::NotKept(format!("the ACL {:?}", lost.name)).into()),
+                Err(SyncCause::NotKept(format!("the extended attribute {:?}", lost.name)).into()),
                 path,
             )?;
         }

@@ -7,6 +7,7 @@
 //! |---|---|---|
 //! | the rights of a restricted client | [`access::AccessWatch`] | the client has to retry |
 //! | retention policies and locks | [`RetentionWatch`] | the client has to retry |
+//! | the settings of a directory that is removed | [`check_removal`] | the client has to retry |
 //! | quotas | [`QuotaWatch`] | the change is accepted |
 //!
 //! **Invariant:** a request is never permitted because a rule could not be fetched.
@@ -18,10 +19,12 @@ mod audit_log;
 mod parents;
 mod quota;
 mod recording;
+mod removal;
 mod retention;
 mod shard_query;
 
 pub use audit_log::AuditLog;
 pub use quota::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView, QuotaWatch};
 pub use recording::check_recording;
+pub use removal::{all_settings, check_removal, find_ancestors, judge_removal};
 pub use retention::RetentionWatch;

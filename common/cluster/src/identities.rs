@@ -1,12 +1,12 @@
 //! Which client identities are revoked. Servers fetch the list when the cluster map changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::registry::ListIdentities;
 use eggs_proto::settings::RateLimits;
-use eggs_proto::{AdmissionVerdict, ClientIdentity, Epoch, IssuedIdentity};
+use eggs_proto::{AdmissionVerdict, ClientIdentity, Epoch, InodeId, IssuedIdentity};
 
 use crate::{ClusterClient, GroupError};
 
@@ -16,15 +16,21 @@ pub(crate) struct IdentityList {
     epoch: Epoch,
     /// The smallest valid serial number by name.
     valid_from: BTreeMap<String, u64>,
+    /// The roots of the identities that are not revoked.
+    pub(crate) roots: BTreeSet<InodeId>,
 }
 
 impl IdentityList {
     fn new(epoch: Epoch, all: Vec<IssuedIdentity>) -> Self {
+        let valid = all.iter().filter(|issued| !issued.is_revoked());
+        let roots = valid.flat_map(|issued| &issued.identity.roots);
+        let roots = roots.map(|root| root.dir).collect();
         let revoked = all.into_iter().filter(|issued| issued.valid_from > 0);
         let entry = |issued: IssuedIdentity| (issued.identity.name, issued.valid_from);
         Self {
             epoch,
             valid_from: revoked.map(entry).collect(),
+            roots,
         }
     }
 

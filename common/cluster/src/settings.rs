@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use eggs_proto::registry::GetSettings;
 use eggs_proto::settings::ClusterSettings;
+use eggs_proto::{DirectorySetting, DirectorySettings, InodeId};
 
 use crate::{ClusterClient, GroupError};
 
@@ -20,6 +21,25 @@ impl ClusterClient {
     /// [`ClusterClient::keep_fresh`].
     pub fn with_settings<T>(&self, read: impl FnOnce(&ClusterSettings) -> T) -> T {
         read(&self.state.settings.load())
+    }
+
+    /// Adds the settings that the registry has for a directory to those of its shard. Returns
+    /// `None` until [`ClusterClient::keep_fresh`] has fetched them.
+    pub fn complete_settings(
+        &self,
+        dir: InodeId,
+        stored: DirectorySettings,
+    ) -> Option<DirectorySettings> {
+        let is_root = self.state.identities.load().as_ref()?.roots.contains(&dir);
+        let has_quota = self.map().quotas.iter().any(|quota| quota.dir == dir);
+        let all = self.state.settings.load();
+        let is_locked = all.retention_locks.0.contains_key(&dir);
+        let settings = stored
+            .with(DirectorySetting::RetentionLock, is_locked)
+            .with(DirectorySetting::Audit, all.audited.contains_key(&dir))
+            .with(DirectorySetting::IdentityRoot, is_root)
+            .with(DirectorySetting::Quota, has_quota);
+        Some(settings)
     }
 
     pub(crate) async fn refresh_settings(&self, timeout: Duration) -> Result<(), GroupError> {

@@ -151,6 +151,25 @@ impl PosixAcl {
         self
     }
 
+    /// This access ACL for a copy that gets another owning group. That group and all others keep
+    /// only the rights that each of their members is sure to have had.
+    #[must_use]
+    pub fn for_other_group(mut self) -> Self {
+        let common = |tags: &[u8]| {
+            let entries = self.0.iter().filter(|it| tags.contains(&it.tag));
+            entries.fold(0o7, |all, it| all & it.rights)
+        };
+        let (others, groups) = (common(&[OWNING_GROUP, MASK, OTHERS]), common(&[GROUP]));
+        for entry in &mut self.0 {
+            match entry.tag {
+                OWNING_GROUP => entry.rights = others & groups,
+                OTHERS => entry.rights = others,
+                _ => {}
+            }
+        }
+        self
+    }
+
     /// Returns true if a user who is not the owner has all of these rights. `gid` is the group of
     /// the inode.
     pub fn grants(&self, uid: u32, groups: &[u32], gid: u32, rights: u32) -> bool {

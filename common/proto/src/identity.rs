@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{InodeId, Time};
+use crate::{InodeId, Time, XattrName, XattrNamespace};
 
 /// Most identities that the registry remembers.
 pub const IDENTITIES_MAX: usize = 10_000;
@@ -111,6 +111,22 @@ impl ClientIdentity {
     /// Returns true if servers check the modes of files for this identity.
     pub fn obeys_modes(&self) -> bool {
         !self.gids.is_empty() && !self.is_root()
+    }
+
+    /// Returns true if the identity acts only as some users, none of whom is root.
+    pub fn is_unprivileged(&self) -> bool {
+        !self.uids.is_empty() && !self.is_root()
+    }
+
+    /// Returns true if the identity may set and remove this attribute, on some files.
+    pub fn may_set_xattr(&self, name: &XattrName) -> bool {
+        !self.is_unprivileged()
+            || matches!(name.namespace(), XattrNamespace::User | XattrNamespace::Acl)
+    }
+
+    /// Returns true if the identity may learn that a file has this attribute.
+    pub fn may_see_xattr(&self, name: &XattrName) -> bool {
+        !self.is_unprivileged() || name.namespace() != XattrNamespace::Trusted
     }
 
     /// Without groups, user 0 is a user like any other, as in version 0.1.

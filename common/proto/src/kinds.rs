@@ -28,7 +28,7 @@ kinds! {
     VisitGarbage FilesOnDisk Usage Walk GetXattr ListXattrs Fsck Tree
     FsckTrees TestLock Owners ListSorted VisitVersionDirectories Catalog VisitCatalogs VisitSnapshots
     DescribeFrozen ListFrozen HeldSpace
-    Subdirectories ListImages HoldingFiles
+    Subdirectories ListImages HoldingFiles Settings
 }
 
 kinds! {

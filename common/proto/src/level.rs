@@ -59,7 +59,8 @@ pub const LEVELS: &[LevelChange] = &[
     },
     LevelChange {
         version: "0.4.0",
-        adds: "shards that clear set-id bits, and hold replacements back for conditional requests",
+        adds: "shards that clear set-id bits, protect the settings of directories, and hold \
+               replacements back for conditional requests",
     },
 ];
 
@@ -78,6 +79,24 @@ pub const CLEARED_PRIVILEGES: Feature = Feature {
 /// A shared turn keeps drafts from replacing its file.
 pub const SHARED_TURNS: Feature = Feature {
     name: "shared turns",
+    since: FeatureLevel(2),
+};
+
+/// A shard answers which settings a directory has, and compares them in a conditional removal.
+pub const KEPT_SETTINGS: Feature = Feature {
+    name: "kept settings",
+    since: FeatureLevel(2),
+};
+
+/// A new file with an ACL of its own gets the group of a set-group-id directory.
+pub const INHERITANCE_WITH_ACL: Feature = Feature {
+    name: "inheritance with an ACL",
+    since: FeatureLevel(2),
+};
+
+/// The holds of identities on snapshots have limits of their own.
+pub const HOLDS_OF_IDENTITIES: Feature = Feature {
+    name: "holds of identities",
     since: FeatureLevel(2),
 };
 

@@ -22,6 +22,7 @@ pub mod conversion;
 pub mod credential;
 pub mod damage;
 mod decode_request;
+mod directory_settings;
 mod extent;
 pub mod forward;
 mod frame;
@@ -68,6 +69,7 @@ pub use capability::{
 };
 pub use checksum::{BlockSum, Checksum};
 pub use decode_request::{RequestMessage, decode_request};
+pub use directory_settings::{DirectorySetting, DirectorySettings};
 pub use extent::{
     BlockState, CellPosition, DistinctBlocks, Extent, ExtentBlock, ExtentBody, ExtentLayout,
     ExtentSlice, StorageClass,
@@ -84,8 +86,8 @@ pub use identity::{
 pub use ids::*;
 pub use inode::{InodeId, InodeKind, NotAnInodeId};
 pub use level::{
-    CLEARED_PRIVILEGES, Feature, FeatureLevel, LEVELED_COMMANDS, LEVELS, LevelChange, LevelRange,
-    SHARED_TURNS,
+    CLEARED_PRIVILEGES, Feature, FeatureLevel, HOLDS_OF_IDENTITIES, INHERITANCE_WITH_ACL,
+    KEPT_SETTINGS, LEVELED_COMMANDS, LEVELS, LevelChange, LevelRange, SHARED_TURNS,
 };
 pub use limits::*;
 pub use map::{ClusterMap, DiskInfo, DiskState, GroupInfo, NodeInfo};
@@ -111,4 +113,4 @@ pub use scheme::Scheme;
 pub use time::{FileTime, Time};
 pub use tombstones::{ErasedBlocks, Tombstone};
 pub use trace::{ProgramName, RequestOrigin, TraceId, TraceStep, encode_steps, take_steps};
-pub use xattr::{BadXattrName, Xattr, XattrMode, XattrName, xattrs_fit};
+pub use xattr::{BadXattrName, Xattr, XattrMode, XattrName, XattrNamespace, xattrs_fit};

@@ -91,9 +91,20 @@ impl Ownership {
         self.grants(identity, needed)
     }
 
-    /// Returns true if the identity may read this file. A host has to read a program to run it.
     pub fn is_readable_by(&self, identity: &ClientIdentity) -> bool {
-        self.grants(identity, READ) || self.grants(identity, EXECUTE)
+        self.grants(identity, READ)
+    }
+
+    pub fn is_writable_by(&self, identity: &ClientIdentity) -> bool {
+        self.grants(identity, WRITE)
+    }
+
+    /// Returns true if the identity may give this regular file another name, by the rule
+    /// `protected_hardlinks` of proc_sys_fs(5). A link would keep the file alive in a place that
+    /// its owner cannot reach.
+    pub fn is_linkable_by(&self, identity: &ClientIdentity) -> bool {
+        identity.may_own(self.uid)
+            || (Self::privileged_bits(self.mode) == 0 && self.grants(identity, READ | WRITE))
     }
 
     /// Returns true if the identity may remove only its own files from this directory.

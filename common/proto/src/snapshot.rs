@@ -30,7 +30,12 @@ pub const SCHEDULE_MS_MIN: u64 = 1_000;
 pub const HISTORY_MAX: usize = SNAPSHOTS_MAX;
 /// A hold that its mirror neither renews nor releases ends after this time: a week.
 pub const HOLD_MS: u64 = 7 * 24 * 3600 * 1000;
+/// Most holds on one snapshot by holders of a secret. Identities have as many more.
 pub const SNAPSHOT_HOLDS_MAX: usize = 16;
+/// Most holds of one identity on all snapshots of a directory.
+pub const IDENTITY_HOLDS_MAX: usize = 4;
+/// The first 16 bits of the holder of an identity.
+const IDENTITY_MARK: u64 = 0xffff;
 
 impl Name {
     pub fn is_catalog(&self) -> bool {
@@ -129,6 +134,20 @@ pub struct SnapshotHold {
     pub holder: u64,
     /// The steady time of the catalog's shard at which the hold ends.
     pub until: Time,
+}
+
+impl SnapshotHold {
+    /// The holder that a shard stores for a request of an identity: a mark, 24 bits for its name,
+    /// and 24 bits that the client has chosen. So it cannot end the holds of other clients.
+    pub fn holder_for_identity(name: &str, chosen: u64) -> u64 {
+        let name = crate::Checksum::of_block(name.as_bytes()).0;
+        IDENTITY_MARK << 48 | name >> 40 << 24 | chosen >> 40
+    }
+
+    /// A number for the identity that has this hold; `None` for the holder of a secret.
+    pub fn identity(&self) -> Option<u64> {
+        (self.holder >> 48 == IDENTITY_MARK).then_some(self.holder >> 24)
+    }
 }
 
 /// Identifies a snapshot in its cluster, for ever.

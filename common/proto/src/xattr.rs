@@ -11,6 +11,21 @@ use crate::{XATTR_NAME_BYTES_MAX, XATTRS_BYTES_MAX, XATTRS_MAX};
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct XattrName(#[serde(with = "serde_bytes")] Vec<u8>);
 
+/// The namespaces of xattr(7), which decide who may use an attribute.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum XattrNamespace {
+    /// The permissions of the file apply.
+    User,
+    /// Only root sees and sets it.
+    Trusted,
+    /// All users see it, and only root sets it.
+    Security,
+    /// One of the two ACLs: all users see it, and the owner sets it.
+    Acl,
+    /// Linux refuses it.
+    Unknown,
+}
+
 /// Why a name was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadXattrName {
@@ -32,6 +47,17 @@ impl XattrName {
             long if long.len() > XATTR_NAME_BYTES_MAX => Err(BadXattrName::TooLong),
             other if other.contains(&0) => Err(BadXattrName::Nul),
             _ => Ok(Self(bytes)),
+        }
+    }
+
+    pub fn namespace(&self) -> XattrNamespace {
+        let has = |prefix: &[u8]| self.0.starts_with(prefix) && self.0.len() > prefix.len();
+        match () {
+            () if has(b"user.") => XattrNamespace::User,
+            () if has(b"trusted.") => XattrNamespace::Trusted,
+            () if has(b"security.") => XattrNamespace::Security,
+            () if crate::AclKind::of_name(&self.0).is_some() => XattrNamespace::Acl,
+            () => XattrNamespace::Unknown,
         }
     }
 

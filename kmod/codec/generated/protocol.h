@@ -408,6 +408,7 @@ enum {
 	wire_shard_query_is_subdirectories = 29,
 	wire_shard_query_is_list_images = 30,
 	wire_shard_query_is_holding_files = 31,
+	wire_shard_query_is_settings = 32,
 };
 
 struct wire_shard_query {
@@ -1645,6 +1646,7 @@ enum {
 	wire_shard_reply_is_images = 49,
 	wire_shard_reply_is_holding_files = 50,
 	wire_shard_reply_is_settled = 51,
+	wire_shard_reply_is_settings = 52,
 };
 
 struct wire_shard_reply {

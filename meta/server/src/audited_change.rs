@@ -8,7 +8,8 @@ use eggs_authorize::access::AccessWatch;
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{
-    CommitContent, DraftEnding, DraftTerms, PublishTarget, ShardChange as C, SnapshotUpdate,
+    CommitContent, DraftEnding, DraftTerms, InodeOwner, PublishTarget, ShardChange as C,
+    SnapshotUpdate,
 };
 use eggs_proto::{CallError, CallResult, InodeId, Name, RequestId, server_change, transient_write};
 use eggs_rpc::Peer;
@@ -120,15 +121,20 @@ impl AuditedChange {
         }
     }
 
-    /// Runs the change, and logs it if one of its directories is audited. `holder` is the directory
-    /// of its inode. A change without a known directory is always logged.
+    /// Runs the change, and logs it if one of its directories is audited. `holder` is what holds
+    /// its inode. If that inode has names in unknown directories, the change is always logged.
     pub(crate) async fn run_logged<T>(
         self,
         access: &AccessWatch,
         peer: &Peer,
-        holder: Option<InodeId>,
+        holder: Option<InodeOwner>,
         answer: impl Future<Output = CallResult<T>>,
     ) -> CallResult<T> {
+        let (holder, may_be_anywhere) = match holder {
+            Some(InodeOwner::Directory(dir)) => (Some(dir), false),
+            Some(InodeOwner::Unknown) => (None, true),
+            Some(InodeOwner::Writer | InodeOwner::Nameless) | None => (None, false),
+        };
         // The client chooses the name of new content. It says enough if its directory has the file.
         let is_named = self.names.iter().any(|entry| Some(entry.dir) == holder);
         let (holder, inode) = match is_named {
@@ -141,7 +147,7 @@ impl AuditedChange {
             .map(|entry| entry.dir)
             .chain(holder)
             .collect();
-        let mut is_audited = dirs.is_empty();
+        let mut is_audited = dirs.is_empty() || may_be_anywhere;
         for dir in &dirs {
             is_audited = is_audited || access.is_audited(*dir, AuditScope::Changes).await;
         }

@@ -43,6 +43,7 @@ pub mod relink;
 mod restore;
 mod result;
 mod retention;
+mod settings;
 mod state;
 pub mod trees;
 
@@ -62,6 +63,7 @@ pub use queries::snapshots::capture::{CaptureStates, answer_capture, has_expired
 pub use query::{QueryContext, answer_query, needs_time};
 pub use quota::{quota_charge, quota_charges, quota_rule};
 pub use retention::{deleted_snapshot, lock_demand};
+pub use settings::{is_in_snapshot, stored_settings};
 
 #[cfg(test)]
 mod fuzz;

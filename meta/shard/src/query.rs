@@ -119,6 +119,7 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
             snapshots::capture::list_images(read, *dir, *unless, after.as_ref())
                 .map(ShardReply::Images)
         }
+        Q::Settings { dir } => Ok(ShardReply::Settings(read.settings(*dir)?)),
         Q::HoldingFiles { file } => snapshots::visit::list_holding(read, *file),
         Q::HeldSpace { after } => snapshots::visit::sum_held(read, *after),
     }

@@ -58,7 +58,8 @@ pub use events::{
 };
 pub use fill_level::FillLevel;
 pub use health::{
-    GroupCondition, HEALTH_CODES, Remedy, check_health, registry_without_quorum, replica_troubles,
+    GroupCondition, HEALTH_CODES, JobLag, Remedy, check_health, registry_without_quorum,
+    replica_troubles,
 };
 pub use heard_processes::{HeardProcesses, ReportUrgency};
 pub use inventory::{HostRecord, read_devices, read_hosts};

@@ -65,7 +65,7 @@ pub struct ClusterView {
     /// Milliseconds since then. Without a backup, for how long the cluster has run.
     pub backup_age_ms: u64,
     /// Schedules of snapshots, and continuous mirrors.
-    pub jobs: Vec<eggs_proto::registry::ScheduledJobStatus>,
+    pub jobs: Vec<crate::JobLag>,
 }
 
 impl ClusterView {
@@ -96,7 +96,7 @@ impl ClusterView {
         view.last_backup = crate::read_settings(store)?.last_backup;
         let backup_age_ms = view.last_backup.map(|last| view.map.time.ms_since(last));
         view.backup_age_ms = backup_age_ms.unwrap_or(cluster.observed_ms);
-        view.jobs = crate::read_jobs(store)?;
+        view.jobs = (crate::read_jobs(store)?.iter().map(Into::into)).collect();
         view.demands = schemes::read_demands(store)?;
         view.left_out = crate::lost_processes(store)?;
         let short = tables::list::<NodeId, SpaceRecord>(store, SPACE)?;

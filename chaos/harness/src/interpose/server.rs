@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use super::power_cut::UnsyncedWrites;
 use crate::cleanup_guard::CleanupGuard;
 use crate::namespaces::NetworkHub;
 use crate::network::ProxyNetwork;
-use crate::program_dir;
+use crate::{TestCluster, program_dir};
 
 /// Longest exchange with a server.
 const BOUND: Duration = Duration::from_secs(10);
@@ -34,6 +35,8 @@ pub struct Interposer {
     network: Arc<ProxyNetwork>,
     replacement: Option<ProgramReplacement>,
     older_programs: Option<PathBuf>,
+    /// Whether newer servers may start beside the older ones.
+    is_mixed: AtomicBool,
     unsynced: Option<UnsyncedWrites>,
     hub: Option<NetworkHub>,
 }
@@ -134,6 +137,7 @@ impl Interposer {
             network: ProxyNetwork::new(runtime.clone()),
             replacement: options.replacement,
             older_programs: options.older_programs,
+            is_mixed: AtomicBool::new(false),
             hub: match options.network_kind {
                 ServerNetwork::Proxies => None,
                 ServerNetwork::Namespaces => Some(NetworkHub::prepare()?),
@@ -182,6 +186,22 @@ impl Interposer {
     /// Log of the writes of a process.
     fn journal_of(&self, process: &str) -> PathBuf {
         self.home.path().join(format!("{process}.unsynced"))
+    }
+
+    /// Upgrades some servers of a cluster that has started with the older programs. It has to start
+    /// so, because the first server of a new cluster chooses the feature level.
+    pub fn mix_versions(&self, cluster: &TestCluster) -> Result<()> {
+        if self.older_programs.is_none() {
+            return Ok(());
+        }
+        self.is_mixed.store(true, Ordering::SeqCst);
+        for name in cluster.process_names()? {
+            let id = name.trim_start_matches(char::is_alphabetic).parse();
+            if id.is_ok_and(|id| !starts_older(id)) {
+                cluster.restart_server(&name)?;
+            }
+        }
+        cluster.wait_healthy()
     }
 
     fn file_of(&self, process: &str) -> PathBuf {
@@ -250,7 +270,7 @@ impl Interposer {
         let older = self
             .older_programs
             .as_ref()
-            .filter(|_| starts_older(server.id));
+            .filter(|_| !self.is_mixed.load(Ordering::SeqCst) || starts_older(server.id));
         let mut program = older.unwrap_or(&self.real).join(&request.program);
         if let Some(replacement) = &self.replacement
             && replacement.of.contains(&request.program.as_str())

@@ -8,11 +8,22 @@ use super::context::NemesisContext;
 use crate::Random;
 use crate::namespaces::{PacketFault, PacketRule};
 
+/// A fault may meet no packet, for example if no connection is opened. Then another one follows.
 pub(super) async fn run(context: &NemesisContext, random: &mut Random) -> Result<()> {
+    for _ in 0..3 {
+        if draw_fault(context, random).await? > 0 {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the number of packets that the fault has met.
+async fn draw_fault(context: &NemesisContext, random: &mut Random) -> Result<u64> {
     let servers = context.processes(&["shard", "cdc", "shuckle", "blocks"])?;
     let metadata = context.processes(&["shard", "cdc", "shuckle"])?;
     let (Some(one), Some(other)) = (random.pick(&metadata), random.pick(&servers)) else {
-        return Ok(());
+        return Ok(0);
     };
     let (one, other) = (Some(one.clone()), Some(other.clone()).filter(|o| o != one));
     let few = PacketFault::Lost {
@@ -44,7 +55,7 @@ pub(super) async fn run(context: &NemesisContext, random: &mut Random) -> Result
     befall(context, &packets, millis).await
 }
 
-async fn befall(context: &NemesisContext, packets: &[PacketRule], millis: u64) -> Result<()> {
+async fn befall(context: &NemesisContext, packets: &[PacketRule], millis: u64) -> Result<u64> {
     let Some(hub) = context
         .interposer
         .as_ref()
@@ -62,7 +73,7 @@ async fn befall(context: &NemesisContext, packets: &[PacketRule], millis: u64) -
     context
         .recorder
         .note(&format!("{met} packets were met by: {what}"));
-    Ok(())
+    Ok(met)
 }
 
 fn tell(packets: &PacketRule) -> String {

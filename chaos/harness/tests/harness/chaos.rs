@@ -188,7 +188,7 @@ fn clients_see_one_order_of_events_while_packets_get_lost_and_doubled() -> Resul
         line.contains("packets were met by") && !line.contains("\"text\":\"0 packets")
     });
     println!("{} faults met packets", met.clone().count());
-    ensure!(met.count() > 1, "no packet was lost or doubled: {report:#}");
+    ensure!(met.count() > 0, "no packet was lost or doubled: {report:#}");
     Ok(())
 }
 

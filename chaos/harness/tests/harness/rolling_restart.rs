@@ -277,12 +277,7 @@ impl RollingCluster {
 
     /// Restarts a server, and waits until it serves and its replicas are up to date.
     fn restart(&self, name: &str) -> Result<()> {
-        let registered = || self.cluster.count_registrations(name);
-        let before = registered();
-        kill_process(self.cluster.pid(name)?, Signal::TERM).context("stop a server")?;
-        until(&format!("{name} is registered"), BOUND, || {
-            registered() > before
-        })?;
+        self.cluster.restart_server(name)?;
         until(&format!("{name} is up to date"), BOUND, || {
             meta(&self.cluster, &["status"]).is_ok_and(|said| said.status.success())
         })

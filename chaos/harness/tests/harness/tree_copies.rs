@@ -71,6 +71,19 @@ const REFUSALS: &str = r#"
     eggscli xattr set /busy/calm unknown.space 1; exits 3 unknown.space eggscli get -r /busy calm; test -s calm/calm
 "#;
 
+/// A last `/` means the same in each verb, and `--delete` spares the neighbours of the copy.
+const TARGETS: &str = r#"
+    mkdir -p data home/thesis $M/archive/neighbour $M/copies/neighbour; touch data/table
+    eggscli put -r --delete data /archive/; eggscli cp -r --delete /archive/data /copies/; eggscli get -r --delete /copies/data home/
+    test "$(eggscli ls /archive | xargs), $(eggscli ls /copies | xargs)" = 'data neighbour, data neighbour'
+    test -d home/thesis -a -e home/data/table
+    for words in 'get -r / home/' 'get -r /archive/data /' 'put -r . /archive/' 'put -r data /'; do
+        exits 2 'would remove all other entries' eggscli $words --delete --dry-run
+    done
+    exits 0 '- /archive/neighbour' eggscli put -rn --delete data /archive/.
+    exits 2 'check that this is set' eggscli put -r data /data --exclude ''
+"#;
+
 const SINGLE_FILES: &str = r#"
     echo new | eggscli put - /new; echo old >file; ln file before; ln -s file link; mkfifo pipe
     eggscli get /new link; test -L link -a $(cat file) = new -a $(cat before) = old
@@ -97,7 +110,7 @@ const ORDINARY_USER: &str = r#"
 #[test]
 fn copies_follow_their_options_and_name_what_they_cannot_keep() -> Result<()> {
     let cluster = start_cluster()?;
-    [OPTIONS, REFUSALS, SINGLE_FILES, ORDINARY_USER]
+    [OPTIONS, REFUSALS, TARGETS, SINGLE_FILES, ORDINARY_USER]
         .iter()
         .try_for_each(|script| run_bash(&cluster, script).map(drop))
 }

@@ -74,6 +74,7 @@ impl World {
             | ShardQuery::DescribeFrozen { .. }
             | ShardQuery::ListFrozen { .. }
             | ShardQuery::HeldSpace { .. }
+            | ShardQuery::Settings { .. }
             | ShardQuery::HoldingFiles { .. }
             | ShardQuery::ListImages { .. }
             | ShardQuery::Subdirectories { .. }

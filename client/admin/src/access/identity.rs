@@ -71,7 +71,10 @@ pub async fn issue_identity(
         let error = ErrorKind::AlreadyExists.into();
         return Err(AdminError::for_file("write", file, error));
     }
-    write_credential(client, identity, root_names, file, ExistingFile::Refuse).await
+    let receipt =
+        write_credential(client, identity, root_names, file, ExistingFile::Refuse).await?;
+    client.announce_change().await; // from now on, no program tidies its roots away
+    Ok(receipt)
 }
 
 /// Writes another credential with the same rights, and replaces `file` atomically.

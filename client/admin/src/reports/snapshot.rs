@@ -73,8 +73,10 @@ pub struct CatalogReport {
 
 impl From<SnapshotCatalog> for CatalogReport {
     fn from(catalog: SnapshotCatalog) -> Self {
+        let mut published = Vec::from_iter(catalog.published());
+        published.sort_by_key(|info| info.lineage.order); // copies may have arrived in any order
         Self {
-            snapshots: catalog.published().map(SnapshotReport::from).collect(),
+            snapshots: published.into_iter().map(SnapshotReport::from).collect(),
             schedule: catalog.schedule,
         }
     }

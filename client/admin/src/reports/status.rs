@@ -1,11 +1,14 @@
 //! The overview of a cluster: health, usage, processes and disks.
 
+use std::cmp::Reverse;
 use std::fmt::{self, Display};
 use std::time::Duration;
 
 use eggs_client::{Client, ClientError, Statistics};
 use eggs_cluster::ClusterClient;
-use eggs_proto::registry::{HealthFinding, HealthReport, Severity};
+use eggs_proto::registry::{
+    HealthFinding, HealthReport, ListScheduledJobs, ScheduledJobKind, ScheduledJobStatus, Severity,
+};
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{ClusterMap, GroupId, SHARD_COUNT, ShardId};
 use futures::stream::{self, StreamExt as _};
@@ -25,6 +28,8 @@ const SILENT_MS: u64 = 8000;
 /// The timeout of a second query to shards that were late. An election takes less.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 const SHARDS_IN_FLIGHT: usize = 32;
+/// Most mirrors or schedules that a finding names.
+const LATE_JOBS_MAX: usize = 5;
 
 /// The health, usage, processes and disks of a cluster.
 #[derive(Debug, Serialize)]
@@ -90,6 +95,7 @@ pub async fn fetch_status(client: &Client) -> AdminResult<StatusReport> {
             health = HealthReport::from_findings(vec![finding]);
         }
     }
+    name_late_jobs(client, &mut health).await?;
     let data = DamageSummary::fetch(client).await?;
     Ok(StatusReport {
         health,
@@ -97,6 +103,34 @@ pub async fn fetch_status(client: &Client) -> AdminResult<StatusReport> {
         map: MapReport::new(&map),
         source: StatusSource::Leader { data },
     })
+}
+
+/// Adds the paths of late mirrors and schedules to their findings. The registry leaves them out,
+/// because not each reader of findings may see paths.
+async fn name_late_jobs(client: &Client, health: &mut HealthReport) -> AdminResult<()> {
+    for finding in &mut health.findings {
+        let is_of_mirrors = match finding.code.as_str() {
+            "MIRROR_BEHIND" => true,
+            "SNAPSHOT_OVERDUE" => false,
+            _without_paths => continue,
+        };
+        let jobs = client.call_registry(ListScheduledJobs).await;
+        let mut late = jobs.context("list the mirrors and schedules")?;
+        late.retain(ScheduledJobStatus::is_late);
+        late.sort_by_key(|status| Reverse(status.lag_ms));
+        let mut names = late.into_iter().filter_map(|status| match status.job.kind {
+            ScheduledJobKind::Mirror { target } => {
+                is_of_mirrors.then(|| format!("{} to {target}", status.path))
+            }
+            ScheduledJobKind::Schedule => (!is_of_mirrors).then_some(status.path),
+        });
+        let first = Vec::from_iter(names.by_ref().take(LATE_JOBS_MAX));
+        let rest = names.next().map_or("", |_| " and others");
+        if !first.is_empty() {
+            finding.what += &format!(": {}{rest}", first.join(", "));
+        }
+    }
+    Ok(())
 }
 
 /// Asks any registry process for its last state. Returns `None` unless that shows a problem.

@@ -4,9 +4,10 @@ use std::cell::RefCell;
 use std::ffi::OsStr;
 use std::fmt;
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use clap::builder::{OsStringValueParser, TypedValueParser};
 use eggs_admin::format::size::show_size;
 use eggs_admin::reports::snapshot::{DifferenceKind, PathDifference};
 use eggs_client::{Client, PathError, RunMode};
@@ -48,16 +49,43 @@ pub(super) struct TreeCopyArgs {
     /// Only list what would be added (+), removed (-) or modified (M).
     #[arg(short = 'n', long)]
     dry_run: bool,
-    /// Neither copy nor remove what matches this pattern, such as '*.tmp'. A leading `/` anchors it
-    /// at the source, and a trailing `/` matches only directories. May be repeated.
-    #[arg(long, value_name = "PATTERN")]
+    /// Neither copy nor remove what matches this pattern of rsync, such as '*.tmp'. A leading `/`
+    /// anchors it at the source, and a trailing `/` matches only directories. May be repeated.
+    #[arg(long, value_name = "PATTERN", value_parser = exclude_pattern())]
     exclude: Vec<ExcludePattern>,
     /// Compare the content of files, not only their sizes and modification times.
     #[arg(short, long)]
     checksum: bool,
 }
 
+fn exclude_pattern() -> impl TypedValueParser<Value = ExcludePattern> {
+    OsStringValueParser::new().try_map(|text| ExcludePattern::parse(text.as_bytes()))
+}
+
 impl TreeCopyArgs {
+    /// The copy of a directory named `name`. A path that ends with `/` is its parent.
+    ///
+    /// If the source has no name, or the path is the root, the path itself is the copy. Then
+    /// `--delete` would remove the entries beside which the user may have expected the copy.
+    pub(super) fn choose_target(
+        &self,
+        path: &OsStr,
+        name: Option<&OsStr>,
+    ) -> Result<PathBuf, VerbFailure> {
+        match name.filter(|_| path != "/") {
+            _ if !path.as_bytes().ends_with(b"/") => Ok(path.into()),
+            Some(name) => Ok(Path::new(path).join(name)),
+            None if self.delete => {
+                let path = show_path(path);
+                Err(VerbFailure::usage(format!(
+                    "--delete would remove all other entries of {path}; write {path}NAME for a \
+                     directory in it, or {path}. to make it the copy"
+                )))
+            }
+            None => Ok(path.into()),
+        }
+    }
+
     /// Refuses these options for a copy that would ignore them.
     pub(super) fn refuse_for_file(&self) -> Result<(), VerbFailure> {
         if self.delete || self.dry_run || self.checksum || !self.exclude.is_empty() {

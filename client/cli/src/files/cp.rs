@@ -9,7 +9,7 @@ use eggs_proto::InodeKind;
 use eggs_sync::{SyncTarget, Synchronizer, TreeNode};
 
 use super::copying::{CopyJob, TreeCopyArgs, count_bytes};
-use super::paths::{file_name, nonempty_path, resolve_name, resolve_target, tree_target};
+use super::paths::{file_name, nonempty_path, resolve_name, resolve_target};
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::VerbResult;
@@ -58,7 +58,7 @@ pub(super) async fn run(context: &VerbContext, args: CopyArgs) -> VerbResult {
             let sentence = format!("{} is a directory; `cp -r` copies it", path.display());
             return Err(VerbFailure::usage(sentence));
         }
-        let target = tree_target(&args.target, name);
+        let target = args.tree.choose_target(&args.target, name)?;
         let top = TreeNode::open_cluster(client, source.inode)
             .await
             .with_path("read", path)?;

@@ -31,7 +31,8 @@ pub(crate) struct GetArgs {
     /// The path in the cluster.
     #[arg(value_parser = nonempty_path())]
     pub(super) path: OsString,
-    /// The local file or directory, or `-` for standard output.
+    /// The local path, or `-` for standard output. If it ends with `/`, or a file is copied to a
+    /// directory, the copy keeps the name of the source.
     pub(super) local: PathBuf,
 }
 
@@ -56,6 +57,9 @@ pub(super) async fn run(context: &VerbContext, args: GetArgs) -> VerbResult {
             );
             return Err(VerbFailure::new(ExitStatus::Failed, sentence));
         }
+        let local = args
+            .tree
+            .choose_target(local.as_os_str(), file_name(&found))?;
         let top = TreeNode::open_cluster(client, source.inode)
             .await
             .with_path("read", path)?;

@@ -72,6 +72,8 @@ impl FileVerb {
             Self::Retention(_) => SecretUse::Required,
             Self::Quota(QuotaVerb::Set(_) | QuotaVerb::Clear { .. }) => SecretUse::Required,
             Self::Policy(verb) if verb.changes_retention() => SecretUse::Optional,
+            // Only an operator removes a directory with a retention lock or an audit.
+            Self::Rm(args) if args.recursive => SecretUse::Optional,
             Self::Snapshot(
                 snapshot::SnapshotVerb::Create(_) | snapshot::SnapshotVerb::Delete { .. },
             ) => SecretUse::Optional,

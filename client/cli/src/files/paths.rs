@@ -2,7 +2,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::SystemTime;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
@@ -56,14 +56,6 @@ pub(super) async fn resolve_target(
     };
     let path = path.into();
     Ok(EntryPath { dir, name, path })
-}
-
-/// The target of a directory named `name`. A path that ends with `/` is the parent of the target.
-pub(super) fn tree_target(path: &OsStr, name: Option<&OsStr>) -> PathBuf {
-    match name {
-        Some(name) if path.as_bytes().ends_with(b"/") && path != "/" => Path::new(path).join(name),
-        Some(_) | None => path.into(),
-    }
 }
 
 /// The last name of a resolved path.

@@ -11,7 +11,7 @@ use eggs_sync::{SyncTarget, Synchronizer, TreeNode};
 use serde::Serialize;
 
 use super::copying::{CopyJob, TreeCopyArgs};
-use super::paths::{nonempty_path, resolve_target, tree_target};
+use super::paths::{nonempty_path, resolve_target};
 use crate::context::{VerbContext, masked_attributes};
 use crate::failure::VerbFailure;
 use crate::output::VerbResult;
@@ -79,7 +79,7 @@ pub(super) async fn run(context: &VerbContext, args: PutArgs) -> VerbResult {
         }
         let (top, target) = (
             TreeNode::open_local(local).with_path("read", local)?,
-            tree_target(&args.path, local.file_name()),
+            args.tree.choose_target(&args.path, local.file_name())?,
         );
         let copy = SyncTarget::open_cluster(client, &target).await?;
         return job

@@ -17,7 +17,7 @@ use crate::output::VerbResult;
 pub(crate) struct RemoveArgs {
     /// Remove directories with all their content.
     #[arg(short, long)]
-    recursive: bool,
+    pub(super) recursive: bool,
     /// Ignore paths that do not exist.
     #[arg(short, long)]
     force: bool,

@@ -6,7 +6,8 @@ use eggs_proto::shard::{
     DirectoryInfo, MakeSubdirectory, NewTransient, RemoveSubdirectory, ShardQuery,
 };
 use eggs_proto::{
-    AclKind, EncodedAcl, InodeId, InodeKind, Name, NewAttributes, Ownership, Refusal, ShardId,
+    AclKind, EncodedAcl, InodeId, InodeKind, KEPT_SETTINGS, Name, NewAttributes, Ownership,
+    Refusal, ShardId,
 };
 
 use crate::client::{Client, Inner};
@@ -100,13 +101,16 @@ impl Client {
     /// Removes an empty directory, which becomes an old version.
     ///
     /// # Errors
-    /// `NotFound`, `NotDirectory`, `NotEmpty`. Also the [common errors](crate#errors). A retry is
-    /// safe, but fails with `NotFound` if the first attempt succeeded.
+    /// `NotFound`, `NotDirectory`, `NotEmpty`. Without the cluster secret, `RetentionLocked` if it
+    /// has a retention lock, and `Forbidden` if it has an audit. Also the
+    /// [common errors](crate#errors). A retry is safe, but fails with `NotFound` if the first
+    /// attempt succeeded.
     pub async fn remove_directory(&self, dir: InodeId, name: &Name) -> Result<(), ClientError> {
         self.remove_directory_if(dir, name, None).await
     }
 
     /// Like [`Client::remove_directory`], and checks a condition atomically with the removal.
+    /// A program that tidies up gives one, so that no directory with a setting goes.
     ///
     /// # Errors
     /// As [`Client::remove_directory`], and `Changed` if the condition does not hold. A retry is
@@ -117,6 +121,15 @@ impl Client {
         name: &Name,
         condition: Option<RemovalCondition>,
     ) -> Result<(), ClientError> {
+        // Servers of 0.3.0 do not look at the settings.
+        if let Some(condition) = &condition
+            && !self.map().level.permits(&KEPT_SETTINGS)
+            && !Box::pin(self.directory_settings(condition.dir))
+                .await?
+                .is_empty()
+        {
+            return Err(Refusal::Changed.into());
+        }
         let name = name.clone();
         let entry = EntryName { dir, name };
         let found = match self.inner.leased_inode(&entry) {

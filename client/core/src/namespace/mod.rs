@@ -13,6 +13,7 @@ mod lookup;
 mod policy;
 mod quota;
 mod rename;
+mod settings;
 mod sorted_listing;
 mod statistics;
 mod symlink;

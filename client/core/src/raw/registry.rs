@@ -30,9 +30,12 @@ impl Client {
     /// [common errors](crate#errors). A retry is safe.
     pub async fn change_setting(&self, change: SettingChange) -> Result<(), ClientError> {
         let is_lock = matches!(change, SettingChange::LockRetention { .. });
+        let is_audit = matches!(change, SettingChange::Watch(..) | SettingChange::Unwatch(_));
         self.call_registry(change).await?;
-        if is_lock {
+        if is_lock || is_audit {
             self.announce_change().await;
+        }
+        if is_lock {
             // Mounts then refuse a write in its call, and not only when they save it.
             tokio::time::sleep(crate::POLICY_LIFETIME).await;
         }

@@ -9,6 +9,7 @@ mod remove;
 mod streams;
 mod undelete;
 mod undelete_path;
+mod undelete_plan;
 mod walk;
 
 pub use error::{OptionalResult, PathCause, PathContext, PathError};

@@ -1,23 +1,22 @@
 //! Restoring whole trees.
 //!
 //! A removed directory has no entries, only old versions. So the client restores the directory
-//! first and then its content. For each free name it takes the version that was removed last. It
-//! leaves out drafts that were set aside, because the tree never had them.
+//! first and then its content. `undelete_plan.rs` chooses the versions.
 //! It restores many names concurrently, and reports failures without stopping.
 //!
 //! **Invariant:** the client never replaces an existing name.
 
-use std::collections::BTreeMap;
-
+use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{OldVersion, Replace};
-use eggs_proto::{InodeId, Name, Time};
+use eggs_proto::{InodeId, Name, Refusal, Time};
 use futures::TryStreamExt as _;
 use parking_lot::Mutex;
 
+use super::undelete_plan::{ReturningInode, plan_undelete};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::fold_tree;
-use crate::namespace::{is_kept, was_shown};
+use crate::namespace::is_kept;
 
 /// Whether to change anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,8 +47,13 @@ pub struct TreeOptions {
     pub intent: RunMode,
 }
 
-/// An inode and its path. If it is removed, also its directory and its version there.
-type RestoreJob = (InodeId, Vec<u8>, Option<(InodeId, OldVersion)>);
+/// A directory with its path, and what to restore in it.
+enum RestoreJob {
+    /// All its content.
+    Content(InodeId, Vec<u8>),
+    /// The names of one inode, and then its content.
+    Names(InodeId, Vec<u8>, Box<ReturningInode>),
+}
 
 impl Client {
     /// Restores the deleted content of a directory and of everything below it.
@@ -65,57 +69,87 @@ impl Client {
         report: impl FnMut(Undeleted),
     ) -> Result<(), ClientError> {
         let report = &Mutex::new(report);
-        let enter = |(inode, path, removed): RestoreJob| async move {
-            if let Some((dir, version)) = removed {
-                let name = &version.key.name;
-                let outcome = match options.intent {
-                    RunMode::Plan => Ok(()),
-                    RunMode::Do => self.undelete(dir, &version, name, Replace::Never).await,
-                };
-                let descends = outcome.is_ok() && inode.is_directory();
-                report.lock()(Undeleted {
-                    path: path.clone(),
-                    version,
-                    outcome,
-                });
-                if !descends {
-                    return Ok::<_, ClientError>((Ok(()), Vec::new()));
+        let enter = |job: RestoreJob| async move {
+            let (dir, path) = match job {
+                RestoreJob::Content(dir, path) => (dir, path),
+                RestoreJob::Names(dir, path, mut returning) => {
+                    let mut below = None;
+                    for version in std::mem::take(&mut returning.names) {
+                        let outcome = match options.intent {
+                            RunMode::Plan => returning.check_restorable(),
+                            RunMode::Do => self.restore_name(dir, &mut returning, &version).await,
+                        };
+                        let path = join_path(&path, &version.key.name);
+                        if outcome.is_ok() && version.inode.is_directory() {
+                            below = Some((version.inode, path.clone()));
+                        }
+                        report.lock()(Undeleted {
+                            path,
+                            version,
+                            outcome,
+                        });
+                    }
+                    let Some(below) = below else {
+                        return Ok::<_, ClientError>((Ok(()), Vec::new()));
+                    };
+                    below
                 }
-            }
-            let found = self.find_restorable(inode, &path, options.deleted_after);
+            };
+            let found = self.find_restorable(dir, &path, options.deleted_after);
             Ok(match found.await {
                 Ok(jobs) => (Ok(()), jobs),
                 Err(error) => (Err(error), Vec::new()),
             })
         };
         let leave = |own, below: Vec<_>| async { Ok(below.into_iter().fold(own, Result::and)) };
-        fold_tree((dir, Vec::new(), None), enter, leave).await?
+        fold_tree(RestoreJob::Content(dir, Vec::new()), enter, leave).await?
     }
 
-    /// Returns the newest version of each free name, and the existing subdirectories.
+    /// Restores the old version that owns an inode, or links the inode if it has a name by now.
+    async fn restore_name(
+        &self,
+        dir: InodeId,
+        returning: &mut ReturningInode,
+        version: &OldVersion,
+    ) -> Result<(), ClientError> {
+        let name = &version.key.name;
+        if let (Some(current), false) = (&returning.current, version.owned) {
+            let [source, target] = [current, name].map(|it| EntryName::new(dir, it.clone()));
+            return self.hard_link(source, target, returning.inode).await;
+        }
+        let owner = version
+            .owned
+            .then_some(version)
+            .or(returning.owner.as_ref());
+        let owner = owner.ok_or(Refusal::NoVersion)?;
+        self.undelete(dir, owner, name, Replace::Never).await?;
+        returning.current = Some(name.clone());
+        Ok(())
+    }
+
+    /// Returns the inodes that get names back, and the existing subdirectories.
     async fn find_restorable(
         &self,
         dir: InodeId,
         path: &[u8],
         since: Option<Time>,
     ) -> Result<Vec<RestoreJob>, ClientError> {
-        let entries = self.stream_entries(dir);
-        let names = entries.map_ok(|entry| (entry.name, entry.dentry.inode));
-        let mut names: BTreeMap<Name, InodeId> = names.try_collect().await?;
-        let (mut versions, mut old) = (Vec::new(), self.stream_old_versions(dir));
-        while let Some(version) = old.try_next().await? {
-            let is_wanted = Some(version.removed) >= since && was_shown(&version);
-            if is_wanted && !names.contains_key(&version.key.name) {
-                push_if_newest(&mut versions, version);
-            }
-        }
-        names.retain(|_, inode| inode.is_directory());
-        let removed =
-            |old: OldVersion| (old.inode, join_path(path, &old.key.name), Some((dir, old)));
-        let existing = names
-            .iter()
-            .map(|(name, inode)| (*inode, join_path(path, name), None));
-        Ok(versions.into_iter().map(removed).chain(existing).collect())
+        let entries: Vec<_> = self.stream_entries(dir).try_collect().await?;
+        let versions: Vec<_> = self.stream_old_versions(dir).try_collect().await?;
+        let returning = plan_undelete(&entries, &versions, since).into_iter();
+        let returning = returning.map(|it| RestoreJob::Names(dir, path.to_vec(), it.into()));
+        let existing = entries.iter().filter(|it| it.dentry.inode.is_directory());
+        let existing =
+            existing.map(|it| RestoreJob::Content(it.dentry.inode, join_path(path, &it.name)));
+        Ok(returning.chain(existing).collect())
+    }
+}
+
+impl ReturningInode {
+    /// Fails if the last name of the file has left its directory.
+    fn check_restorable(&self) -> Result<(), ClientError> {
+        let has_file = self.current.is_some() || self.owner.is_some();
+        has_file.then_some(()).ok_or(Refusal::NoVersion.into())
     }
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use eggs_proto::{
-    ContentStamp, FILE_BYTES_MAX, InodeId, NewAttributes, PolicySet, QuotaCharge, QuotaRule,
-    ShardId, Xattr, XattrMode,
+    ContentStamp, FILE_BYTES_MAX, InodeId, InodeKind, Name, NewAttributes, PolicySet, QuotaCharge,
+    QuotaRule, Refusal, ShardId, Xattr, XattrMode,
 };
 use futures::future::BoxFuture;
 
@@ -14,6 +14,7 @@ use super::piece::{PieceContent, gather_bytes, split_hole};
 use super::tail::UnsentTail;
 use super::transient::{NewFile, TransientFile};
 use super::uploader::{ExtentUploader, FilePiece, UploadedPart};
+use crate::OptionalResult as _;
 use crate::client::Client;
 use crate::error::{ClientError, ClosedReason};
 
@@ -60,12 +61,15 @@ pub struct FileWriter {
     pub(super) closed: Option<ClosedReason>,
     /// True if all bytes are going to add to the quotas, and the caller has not checked them.
     pub(super) checks_quota: bool,
+    /// The size of the file that has the intended name. It is looked up only if a quota is tight.
+    replaced_bytes: Option<u128>,
 }
 
 impl Client {
     /// Starts a new file in `dir`. Sends no request before there is data to store.
     ///
-    /// `note` helps people to identify the file while it is transient; usually it is the file name.
+    /// `note` helps people to identify the file while it is transient. Pass the intended name if
+    /// there is one. Then the writer knows that a file with this name will give its quota back.
     /// Call [`FileWriter::publish_as`] to make the file visible.
     pub fn create(&self, dir: InodeId, attributes: NewAttributes, note: &str) -> FileWriter {
         self.inner.placement.count_inode(dir);
@@ -83,6 +87,7 @@ impl Client {
             policies: None,
             closed: None,
             checks_quota: self.quota_rule == QuotaRule::Strict,
+            replaced_bytes: None,
         }
     }
 }
@@ -240,7 +245,7 @@ impl FileWriter {
 
     /// Refuses bytes that the file cannot have. The shard checks the quota again when the file is
     /// published, but few programs look at the result of that.
-    async fn check_room(&self, more: u64) -> Result<(), ClientError> {
+    async fn check_room(&mut self, more: u64) -> Result<(), ClientError> {
         self.check_open()?;
         let size = self.len().saturating_add(more);
         if size > FILE_BYTES_MAX {
@@ -249,12 +254,26 @@ impl FileWriter {
         if !self.checks_quota {
             return Ok(());
         }
-        let charge = QuotaCharge {
-            bytes: size.into(),
-            files: 0,
-            old_bytes: 0,
+        loop {
+            let charge = QuotaCharge::of_file(size.into(), self.replaced_bytes.or(Some(0)));
+            match self.client.check_quota(self.dir, charge).await {
+                Err(ClientError::Refused(Refusal::QuotaExceeded))
+                    if self.replaced_bytes.is_none() =>
+                {
+                    self.replaced_bytes = Some(Box::pin(self.find_replaced_bytes()).await?);
+                }
+                checked => return checked,
+            }
+        }
+    }
+
+    async fn find_replaced_bytes(&mut self) -> Result<u128, ClientError> {
+        let Ok(name) = Name::new(self.note.clone()) else {
+            return Ok(0);
         };
-        self.client.check_quota(self.dir, charge).await
+        let found = self.client.lookup(self.dir, &name).await.if_found()?;
+        let file = found.filter(|it| it.inode.kind() == InodeKind::File);
+        Ok((file.and_then(|it| it.attributes)).map_or(0, |it| it.size.into()))
     }
 
     /// Returns the policies as of their first use by this writer.

@@ -145,6 +145,7 @@ const QUERIES: &[(&str, Sender)] = &[
         Library("../../fuse/src/delegations/acquiring.rs"),
     ),
     ("ListImages", Library("../../sync/src/source/cluster.rs")),
+    ("Settings", Library("namespace/settings.rs")),
     ("HoldingFiles", Library("../../admin/src/reports/copies.rs")),
     ("TestLock", Library("namespace/locks.rs")),
     ("Owners", Library("maintenance/damage/search.rs")),

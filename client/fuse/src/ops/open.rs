@@ -143,6 +143,10 @@ impl FileSystem {
     /// A reader that finds the node open shares its content. The lookup has just chosen the node
     /// for having the current one.
     async fn open_to_read(&self, node: &FileNode) -> FsResult<FopenFlags> {
+        // The kernel keeps the names and pages of a snapshot, also after a revocation.
+        if self.mount.client.identity().is_some() && to_inode(node.id)?.is_frozen() {
+            self.mount.client.stat(to_inode(node.id)?).await?;
+        }
         if node.attributes().is_none() {
             drop(self.load_node(node).await?);
         }

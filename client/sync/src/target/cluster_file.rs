@@ -1,22 +1,21 @@
 //! Writes one regular file into a cluster, with as few new blocks as the options allow.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use eggs_client::snapshot::{ContentHasher, DigestDetail};
 use eggs_client::{ClientError, EntryName, FileReader, FileWriter, Refusal, RenameEntry, Replace};
 use eggs_proto::{AttributeChange, InodeId};
 use futures::TryStreamExt as _;
+use tokio::time::Instant;
 
 use super::NewFile;
 use super::parts::UploadParts;
 use crate::error::{EntryResult, of_source};
+use crate::room::QUOTA_DELAY;
 use crate::source::ClusterPlace;
 use crate::top::SyncRun;
 use crate::{ContentChunk, ContentReader, ContentReuse, CopiedFile, NodeRef, SyncEvent};
 
-/// How long a quota may still count a removed file.
-const QUOTA_DELAY: Duration = Duration::from_secs(5);
 /// Least bytes between two reports of progress, for a copy that shares extents.
 const STEP_BYTES: u64 = 256 << 20;
 
@@ -122,15 +121,21 @@ impl SyncRun<'_> {
             .is_some_and(|it| it.client().is_clone_of(dir.client()));
         let (near, size) = (reader.in_cluster().filter(|_| is_near), reader.size);
         if let (Some(from), ContentReuse::Always) = (near, self.options.reuse) {
-            let (mut file, copied) = UnnamedFile::begin(dir, new, Some((from, size))).await?;
-            self.skip_bytes(size);
-            return Ok(CopiedFile {
-                shared_bytes: size - copied,
-                ..file.publish().await?
-            });
-        }
-        if let Some(former) = self.find_former(new).await?
-            && let Some(copied) = Box::pin(self.extend_former(dir, new, reader, &former)).await?
+            let share = async {
+                let (mut file, copied) = UnnamedFile::begin(dir, new, Some((from, size))).await?;
+                let published = file.publish().await?;
+                self.skip_bytes(size);
+                Ok(Some(CopiedFile {
+                    shared_bytes: size - copied,
+                    ..published
+                }))
+            };
+            if let Some(copied) = self.unless_too_large(Box::pin(share)).await? {
+                return Ok(copied);
+            }
+        } else if let Some(former) = self.find_former(new).await?
+            && let extend = Box::pin(self.extend_former(dir, new, reader, &former))
+            && let Some(copied) = self.unless_too_large(extend).await?
         {
             return Ok(copied);
         }
@@ -144,6 +149,19 @@ impl SyncRun<'_> {
             let _or_it_expires = Box::pin(file.writer.abort()).await;
         }
         written
+    }
+
+    /// A file that shares extents may begin in a scratch directory, where a quota counts it beside
+    /// the one that it replaces. Returns `None` if only a copy of its bytes can still fit.
+    async fn unless_too_large(
+        &self,
+        share: impl Future<Output = EntryResult<Option<CopiedFile>>>,
+    ) -> EntryResult<Option<CopiedFile>> {
+        let began = Instant::now();
+        match share.await {
+            Err(fault) if fault.1.exceeds_quota() && self.room.is_final(began) => Ok(None),
+            shared => shared,
+        }
     }
 
     /// Finds a file in the base at the target that may be the new one, or its beginning.

@@ -13,7 +13,7 @@ use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps, UTIME_OMIT}
 use super::NewFile;
 use super::partial_file::PartialFile;
 use crate::error::{EntryResult, of_source};
-use crate::owners::{SET_ID_BITS, WantedFacts, is_acl};
+use crate::owners::{SET_ID_BITS, WantedFacts, is_acl, narrowed_mode};
 use crate::source::{LocalPlace, descriptor_path, read_facts, run_blocking};
 use crate::top::SyncRun;
 use crate::{ContentReader, CopiedFile, NodePlace, SyncCause};
@@ -96,15 +96,21 @@ pub(super) fn set_facts(
         _ => fs::set_permissions(&path, Permissions::from_mode(mode)),
     };
     let (mut now, mut mode) = (read_facts(file)?.1, facts.mode);
+    let closed = narrowed_mode(&now, facts);
+    if closed != now.mode && set_mode(closed).is_ok() {
+        now = read_facts(file)?.1;
+    }
     // A change of the owner clears the set-id bits and the capabilities, so it comes first.
     let (uid, gid) = (
         wanted.kept_uid.filter(|it| *it != now.uid),
         wanted.kept_gid.filter(|it| *it != now.gid),
     );
     if uid.or(gid).is_some() {
+        // Another group must not get the rights of the wanted one.
+        let lost_bits = SET_ID_BITS | gid.map_or(0, |_| 0o070 & !(mode << 3));
         note(
             "its owner",
-            chown(&path, uid, gid).inspect_err(|_| mode &= !SET_ID_BITS),
+            chown(&path, uid, gid).inspect_err(|_| mode &= !lost_bits),
         );
         now = read_facts(file)?.1;
     }
@@ -117,8 +123,9 @@ pub(super) fn set_facts(
         .iter()
         .filter(is_extra)
         .map(|it| (&it.name, None));
-    let missing = facts.xattrs.iter().filter(|it| !now.xattrs.contains(it));
-    for (name, value) in extra.chain(missing.map(|it| (&it.name, Some(&it.value)))) {
+    let mut missing = Vec::from_iter(facts.xattrs.iter().filter(|it| !now.xattrs.contains(it)));
+    missing.sort_by_key(|it| it.name == AclKind::Access.to_name()); // it opens the file
+    for (name, value) in extra.chain(missing.iter().map(|it| (&it.name, Some(&it.value)))) {
         let key = OsStr::from_bytes(name.as_bytes());
         // Even the owner needs the permission to write.
         let changed = set_mode(now.mode | 0o200).and_then(|()| match value {

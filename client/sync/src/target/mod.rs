@@ -7,15 +7,17 @@ mod parts;
 mod scratch;
 
 use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, chown};
 
-use eggs_client::{OptionalResult as _, Refusal};
-use eggs_proto::{AttributeChange, Checksum, InodeId, MODE_MASK, Name, NewTime, XattrMode};
+use eggs_client::{OptionalResult as _, Refusal, RemovalCondition};
+use eggs_proto::{
+    AclKind, AttributeChange, Checksum, InodeId, MODE_MASK, Name, NewTime, Xattr, XattrMode,
+};
 use rustix::fs::{AtFlags, Mode};
 pub(crate) use scratch::ScratchDirectories;
 
 use crate::error::{EntryResult, of_source};
-use crate::owners::{OWNER_BITS, WantedFacts};
+use crate::owners::{OWNER_BITS, SET_ID_BITS, WantedFacts, narrowed_mode};
 use crate::source::{ClusterPlace, LocalPlace, descriptor_path};
 use crate::top::SyncRun;
 use crate::{ContentReader, ContentReuse, CopiedFile, NodePlace, NodeRef, SyncCause, TreeNode};
@@ -178,15 +180,16 @@ pub(crate) async fn link_file(
     }
 }
 
-/// Removes a file or an empty directory, unless it is gone.
+/// Removes a file, or an empty directory without settings. Returns false if it was gone already.
 pub(crate) async fn remove_entry(
     dir: &TreeNode,
     name: &Name,
     entry: &TreeNode,
-) -> Result<(), SyncCause> {
+) -> Result<bool, SyncCause> {
     let removed = match to_writable(dir)? {
         Cluster(place, dir) if entry.is_directory() => {
-            Box::pin(place.client().remove_directory(dir, name)).await
+            let condition = entry.inode().map(RemovalCondition::of_directory);
+            Box::pin(place.client().remove_directory_if(dir, name, condition)).await
         }
         Cluster(place, dir) => Box::pin(place.client().unlink(dir, name, entry.inode())).await,
         Local(dir) => {
@@ -196,55 +199,76 @@ pub(crate) async fn remove_entry(
                 AtFlags::empty()
             };
             return match rustix::fs::unlinkat(dir.pin_inode()?, name.as_bytes(), flags) {
-                Err(rustix::io::Errno::NOENT) => Ok(()),
-                removed => Ok(removed?),
+                Err(rustix::io::Errno::NOENT) => Ok(false),
+                removed => Ok(removed.map(|()| true)?),
             };
         }
     };
-    Ok(removed.if_found().map(drop)?)
+    Ok(removed.if_found()?.is_some())
 }
 
-pub(crate) async fn set_mode(dir: &TreeNode, mode: u32) -> Result<(), SyncCause> {
-    let change = AttributeChange {
-        mode: Some(mode & MODE_MASK),
-        ..AttributeChange::default()
-    };
+/// Sets the mode of a directory, and perhaps its owner.
+pub(crate) async fn set_access(
+    dir: &TreeNode,
+    mode: u32,
+    uid: Option<u32>,
+) -> Result<(), SyncCause> {
     match to_writable(dir)? {
-        Local(dir) => Ok(fs::set_permissions(
-            descriptor_path(&dir.pin_inode()?),
-            Permissions::from_mode(mode),
-        )?),
-        Cluster(place, dir) => Ok(Box::pin(place.client().set_attributes(dir, change))
-            .await
-            .map(drop)?),
+        Local(dir) => {
+            let dir = dir.pin_inode()?;
+            fs::set_permissions(descriptor_path(&dir), Permissions::from_mode(mode))?;
+            Ok(uid.map_or(Ok(()), |_| chown(descriptor_path(&dir), uid, None))?)
+        }
+        Cluster(place, dir) => {
+            let change = AttributeChange {
+                mode: Some(mode & MODE_MASK),
+                uid,
+                ..AttributeChange::default()
+            };
+            Ok(Box::pin(place.client().set_attributes(dir, change))
+                .await
+                .map(drop)?)
+        }
     }
 }
 
-/// Gives an existing inode all its attributes.
+/// Gives an existing inode all its attributes. If that takes several requests, the inode is closed
+/// in between, and its ACL or its mode opens it last.
 pub(crate) async fn set_facts(live: &TreeNode, wanted: &WantedFacts) -> Result<(), SyncCause> {
     let (client, inode) = match to_writable(live)? {
         Local(place) => return local::set_facts(&place.pin_inode()?, wanted, &live.facts.xattrs),
         Cluster(place, inode) => (place.client(), inode),
     };
     let (old, new) = (&live.facts, &wanted.facts);
-    for extra in old
-        .xattrs
-        .iter()
-        .filter(|it| new.xattrs.iter().all(|other| other.name != it.name))
-    {
-        client.remove_xattr(inode, &extra.name).await?;
-    }
-    for missing in new.xattrs.iter().filter(|it| !old.xattrs.contains(it)) {
-        client
-            .set_xattr(inode, missing.clone(), XattrMode::Set)
-            .await?;
-    }
-    let change = AttributeChange {
-        mode: Some(new.mode & MODE_MASK),
+    let change = |mode: u32| AttributeChange {
+        mode: Some(mode & MODE_MASK),
         uid: (new.uid != old.uid).then_some(new.uid),
         gid: (new.gid != old.gid).then_some(new.gid),
         mtime: Some(NewTime::At(new.mtime)),
         atime: None,
     };
-    Ok(client.set_attributes(inode, change).await.map(drop)?)
+    if old.xattrs != new.xattrs {
+        let mut closed = narrowed_mode(old, new);
+        if !live.is_directory() {
+            closed &= !SET_ID_BITS;
+        }
+        if closed != old.mode || (old.uid, old.gid) != (new.uid, new.gid) {
+            client.set_attributes(inode, change(closed)).await?;
+        }
+        let is_wanted = |it: &&Xattr| new.xattrs.iter().any(|other| other.name == it.name);
+        for extra in old.xattrs.iter().filter(|it| !is_wanted(it)) {
+            client.remove_xattr(inode, &extra.name).await?;
+        }
+        let mut missing = Vec::from_iter(new.xattrs.iter().filter(|it| !old.xattrs.contains(it)));
+        missing.sort_by_key(|it| it.name == AclKind::Access.to_name());
+        for xattr in missing {
+            client
+                .set_xattr(inode, xattr.clone(), XattrMode::Set)
+                .await?;
+        }
+    }
+    Ok(client
+        .set_attributes(inode, change(new.mode))
+        .await
+        .map(drop)?)
 }

@@ -102,11 +102,13 @@ impl<'a> AccessCheck<'a> {
                 AccessNeed::Draft(file, new) => modes.check_draft(*file, new),
                 AccessNeed::Displace(entry) => modes.check_displace(entry),
                 AccessNeed::Restore(dir, inode) => modes.check_restore(*dir, *inode),
+                AccessNeed::Link(file) => modes.check_link(*file),
+                AccessNeed::Reparent(entry) => modes.check_reparent(entry),
+                AccessNeed::ReadXattr(name) => modes.require(self.identity.may_see_xattr(name)),
+                AccessNeed::WriteXattr(inode, name) => modes.check_xattr(*inode, name),
                 AccessNeed::Marker(entry, inode) => check_marker(&modes, entry, *inode),
-                AccessNeed::IgnoresModes if !self.identity.obeys_modes() => Ok(()),
-                AccessNeed::IgnoresModes | AccessNeed::Unrestricted => {
-                    Err(modes.denied(AccessProblem::Request, None))
-                }
+                AccessNeed::IgnoresModes => modes.require(!self.identity.obeys_modes()),
+                AccessNeed::Unrestricted => modes.require(false),
                 AccessNeed::Inode(inode, used, _) => match &held {
                     Some(held) => self.use_inode(view, *inode, *used, held),
                     None => Err(modes.denied(AccessProblem::Outside, Some(*inode))),
@@ -177,9 +179,9 @@ impl<'a> AccessCheck<'a> {
             }
         }
         let modes = self.permission_check(view);
-        held.ownership
-            .as_ref()
-            .map_or(Ok(()), |ownership| modes.check_inode(ownership, used))
+        held.ownership.as_ref().map_or(Ok(()), |ownership| {
+            modes.check_inode(inode, ownership, used)
+        })
     }
 
     /// A name stands for a file. To read a file, an old version of the name is enough: the file may

@@ -7,13 +7,13 @@ use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::shard::{
     CommitContent, CreateSymlink, CreateTransient, CreateWithExtent, DiscardVersion, DraftTerms,
     HardLink, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, PreallocateExtents,
-    Publish, PublishTarget, QueryRoute, RemoveXattr, RenewDraft, ReserveFiles, ReserveName,
-    SaveDraft, SetAttributes, SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest,
-    SnapshotUpdate, UnlinkFile, UpdateSnapshot,
+    Publish, PublishTarget, QueryRoute, RemoveXattr, RenewDraft, Replace, ReserveFiles,
+    ReserveName, SaveDraft, SetAttributes, SetLocks, SetXattr, ShardChange as C, ShardQuery as Q,
+    ShardRequest, SnapshotUpdate, UnlinkFile, UpdateSnapshot,
 };
 use eggs_proto::{
-    AccessRight, AclKind, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind,
-    server_change,
+    AccessRight, AttributeChange, Cookie, InodeId, Name, NewAttributes, NewTime, Ownership,
+    SpecialKind, XattrName, XattrNamespace, server_change,
 };
 
 use AccessNeed::{Directory, Inode, Owner, Unrestricted};
@@ -46,6 +46,14 @@ pub enum AccessNeed {
     Displace(EntryName),
     /// The sticky bit of a directory does not protect this old version.
     Restore(InodeId, InodeId),
+    /// This file may get another name.
+    Link(InodeId),
+    /// If this name refers to a directory, that may get another parent.
+    Reparent(EntryName),
+    /// An attribute with this name may be read.
+    ReadXattr(XattrName),
+    /// An attribute with this name may be set or removed.
+    WriteXattr(InodeId, XattrName),
     /// This number is a delete marker of the name, and the sticky bit protects no old version.
     Marker(EntryName, InodeId),
     /// Servers check no modes for the identity.
@@ -65,15 +73,30 @@ pub enum InodeUse {
     Lock,
     /// It changes the content, or keeps other clients from changing it.
     Write,
+    /// It sets both times to now, which each writer may.
+    Touch,
+    /// It changes an attribute `user.*`. Each writer may, except on a sticky directory.
+    Annotate,
+    /// It changes what only the owner may.
     Change,
 }
 
 impl InodeUse {
+    /// The use of reading the value of this extended attribute.
+    pub fn of_xattr_value(name: &XattrName) -> Self {
+        match name.namespace() {
+            XattrNamespace::Acl | XattrNamespace::Security => Self::Attributes,
+            XattrNamespace::User | XattrNamespace::Trusted | XattrNamespace::Unknown => {
+                Self::Content
+            }
+        }
+    }
+
     /// The right that the directory of the inode has to give.
     pub const fn right(self) -> AccessRight {
         match self {
             Self::Attributes | Self::Content | Self::Lock => Read,
-            Self::Write | Self::Change => Write,
+            Self::Write | Self::Touch | Self::Annotate | Self::Change => Write,
         }
     }
 }
@@ -152,7 +175,10 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         Q::Lookup { dir, .. } | Q::Walk { dir, .. } | Q::Tree { dir } => to_use_dir(*dir, Search),
         Q::List { dir, .. } | Q::Versions { dir, .. } => to_use_dir(*dir, List),
         // The shard leaves out the values of files that the client may not read.
-        Q::ListSorted(listing) => to_use_dir(listing.dir, List),
+        Q::ListSorted(listing) => {
+            let xattr = AccessNeed::ReadXattr(listing.xattr.clone());
+            [to_use_dir(listing.dir, List), vec![xattr]].concat()
+        }
         Q::Catalog { tree } => to_use_dir(*tree, List),
         // They tell extended attributes and digests, whatever the modes of the files are.
         Q::ListFrozen { dir, .. }
@@ -163,21 +189,23 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
             unless: Some(_), ..
         } => vec![Unrestricted],
         Q::DescribeFrozen { inodes } => match inodes[..] {
+            // The shard leaves out what the modes of the files may hide.
+            [dir] if dir.is_directory() => vec![Directory(dir, Read)],
             [inode] => vec![
                 AccessNeed::IgnoresModes,
                 Inode(inode, InodeUse::Content, None),
             ],
             _ => vec![Unrestricted],
         },
-        Q::Directory { dir } => vec![Directory(*dir, Read)],
+        Q::Directory { dir } | Q::Settings { dir } => vec![Directory(*dir, Read)],
         // The shard leaves out values of extended attributes that the client may not read.
         Q::Stat { inode } | Q::ReadLink { inode } | Q::ListXattrs { inode } => {
             vec![Inode(*inode, InodeUse::Attributes, None)]
         }
-        Q::GetXattr { inode, name } if AclKind::of_name(name.as_bytes()).is_some() => {
-            vec![Inode(*inode, InodeUse::Attributes, None)]
-        }
-        Q::GetXattr { inode, .. } => vec![Inode(*inode, InodeUse::Content, None)],
+        Q::GetXattr { inode, name } => vec![
+            Inode(*inode, InodeUse::of_xattr_value(name), None),
+            AccessNeed::ReadXattr(name.clone()),
+        ],
         Q::Extents { file, cookie, .. } => vec![Inode(*file, InodeUse::Content, *cookie)],
         Q::TestLock { file, .. } => vec![Inode(*file, InodeUse::Lock, None)],
         // They concern the whole shard.
@@ -248,9 +276,10 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
             }
         }
         C::ReserveName(ReserveName { dir, .. }) => to_use_dir(*dir, Change),
-        C::Unlink(UnlinkFile { dir, name, .. }) | C::HardLink(HardLink { dir, name, .. }) => {
-            to_displace(*dir, [name])
-        }
+        C::Unlink(UnlinkFile { dir, name, .. }) => to_displace(*dir, [name]),
+        C::HardLink(HardLink {
+            dir, name, file, ..
+        }) => [to_displace(*dir, [name]), vec![AccessNeed::Link(*file)]].concat(),
         C::Undelete(old) => {
             let restore = AccessNeed::Restore(old.dir, old.inode);
             [to_displace(old.dir, [&old.name]), vec![restore]].concat()
@@ -267,16 +296,33 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         C::Rename(rename) => to_displace(rename.dir, [&rename.source, &rename.target]),
         C::SetAttributes(SetAttributes { inode, change }) => {
             let file_mode = change.mode.filter(|_| !inode.is_directory());
+            let now = Some(NewTime::Now);
+            let touch = AttributeChange {
+                mtime: now,
+                atime: now,
+                ..AttributeChange::default()
+            };
+            let used = match *change == touch {
+                true => InodeUse::Touch,
+                false => InodeUse::Change,
+            };
             let needs = [
-                Some(Inode(*inode, InodeUse::Change, None)),
+                Some(Inode(*inode, used, None)),
                 change.uid.map(Owner),
                 change.gid.map(|gid| AccessNeed::Group(*inode, gid)),
                 file_mode.map(AccessNeed::FileMode),
             ];
             needs.into_iter().flatten().collect()
         }
-        C::SetXattr(SetXattr { inode, .. }) | C::RemoveXattr(RemoveXattr { inode, .. }) => {
-            vec![Inode(*inode, InodeUse::Change, None)]
+        C::SetXattr(SetXattr { inode, name, .. }) | C::RemoveXattr(RemoveXattr { inode, name }) => {
+            let used = match name.namespace() == XattrNamespace::User {
+                true => InodeUse::Annotate,
+                false => InodeUse::Change,
+            };
+            vec![
+                Inode(*inode, used, None),
+                AccessNeed::WriteXattr(*inode, name.clone()),
+            ]
         }
         // The other file becomes readable.
         C::ShareExtents(share) => vec![Inode(share.from, InodeUse::Content, share.from_cookie)],
@@ -331,12 +377,32 @@ fn of_transaction(operation: &CdcOperation) -> Vec<AccessNeed> {
         ]
         .concat(),
         CdcOperation::RemoveDirectory { entry, .. } => displaced(entry),
-        CdcOperation::Rename { source, target, .. } => {
-            [displaced(source), displaced(target)].concat()
+        CdcOperation::Rename {
+            source,
+            target,
+            replace,
+        } => {
+            let exchanged = (*replace == Replace::Exchange).then_some(target);
+            let moved = [source]
+                .into_iter()
+                .chain(exchanged)
+                .filter(|_| source.dir != target.dir);
+            let moved = moved.cloned().map(AccessNeed::Reparent).collect();
+            [displaced(source), displaced(target), moved].concat()
         }
         // A second name gives the same rights to the file as the first one.
-        CdcOperation::Link { source, target, .. } => {
-            [writes_below(source.dir), to_use_dir(target.dir, Change)].concat()
+        CdcOperation::Link {
+            file,
+            source,
+            target,
+        } => {
+            let link = vec![AccessNeed::Link(*file)];
+            [
+                writes_below(source.dir),
+                to_use_dir(target.dir, Change),
+                link,
+            ]
+            .concat()
         }
         // No current name changes, so the mode of the directory does not matter.
         CdcOperation::SetAside { place, .. } => vec![Directory(place.dir, Write)],

@@ -9,7 +9,7 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{
     AccessDenial, AccessProblem, AccessRight, AclKind, ClientIdentity, DEPTH_MAX, DirectoryUse,
-    InodeId, InodeKind, Ownership, Refusal,
+    InodeId, InodeKind, Ownership, Refusal, XattrName, XattrNamespace,
 };
 
 use super::check::{STALE, is_below};
@@ -135,7 +135,12 @@ impl PermissionCheck<'_> {
     ///
     /// New content keeps the mode. So a program with set-id bits accepts it only from an identity
     /// that could have created the program.
-    pub fn check_inode(&self, inode: &Ownership, used: InodeUse) -> Result<(), AccessStop> {
+    pub fn check_inode(
+        &self,
+        id: InodeId,
+        inode: &Ownership,
+        used: InodeUse,
+    ) -> Result<(), AccessStop> {
         let reads = !self.identity.obeys_modes() || inode.is_readable_by(self.identity);
         let writes = inode.is_rewritable_by(self.identity, inode);
         let is_open_to_others = match used {
@@ -145,6 +150,10 @@ impl PermissionCheck<'_> {
             InodeUse::Write => {
                 self.check_create(inode)?;
                 writes
+            }
+            InodeUse::Annotate if id.is_directory() && inode.is_sticky_for(self.identity) => false,
+            InodeUse::Touch | InodeUse::Annotate => {
+                self.identity.obeys_modes() && inode.is_writable_by(self.identity)
             }
             InodeUse::Change => false,
         };
@@ -162,6 +171,44 @@ impl PermissionCheck<'_> {
         let old = self.ownership(file)?.ok_or(Refusal::NotFound)?;
         let refuses = !old.is_rewritable_by(self.identity, new);
         self.refuse_closed(refuses.then_some((file, old.uid)))
+    }
+
+    /// A file may get another name. Only its owner may link a symlink or a special file.
+    pub fn check_link(&self, file: InodeId) -> Result<(), AccessStop> {
+        self.check_unless(file, |own| match file.kind() {
+            InodeKind::File => own.is_linkable_by(self.identity),
+            InodeKind::Symlink | InodeKind::Directory => self.identity.may_own(own.uid),
+        })
+    }
+
+    /// A directory gets another parent only from a user that may write it, as in rename(2).
+    pub fn check_reparent(&self, entry: &EntryName) -> Result<(), AccessStop> {
+        if self.identity.obeys_modes()
+            && let Some(dir) = self.lookup(entry)?.filter(|it| it.is_directory())
+        {
+            self.check_unless(dir, |own| own.is_writable_by(self.identity))?;
+        }
+        Ok(())
+    }
+
+    /// An inode may have this attribute. Symlinks and special files have no `user.*`.
+    pub fn check_xattr(&self, inode: InodeId, name: &XattrName) -> Result<(), AccessStop> {
+        let is_of_user = name.namespace() == XattrNamespace::User;
+        self.forbid_if(is_of_user && inode.kind() == InodeKind::Symlink)?;
+        self.require(self.identity.may_set_xattr(name))
+    }
+
+    /// Refuses a request of an identity that obeys modes, unless the inode permits it.
+    fn check_unless(
+        &self,
+        inode: InodeId,
+        permits: impl Fn(&Ownership) -> bool,
+    ) -> Result<(), AccessStop> {
+        if !self.identity.obeys_modes() {
+            return Ok(());
+        }
+        let closed = self.ownership(inode)?.filter(|own| !permits(own));
+        self.refuse_closed(closed.map(|own| (inode, own.uid)))
     }
 
     /// The sticky bit does not protect a name.
@@ -265,9 +312,14 @@ impl PermissionCheck<'_> {
     }
 
     fn forbid_if(&self, holds: bool) -> Result<(), AccessStop> {
-        if holds && self.identity.obeys_modes() {
-            return Err(self.denied(AccessProblem::Request, None));
+        self.require(!holds || !self.identity.obeys_modes())
+    }
+
+    /// Refuses the request as such, unless a condition holds.
+    pub fn require(&self, holds: bool) -> Result<(), AccessStop> {
+        match holds {
+            true => Ok(()),
+            false => Err(self.denied(AccessProblem::Request, None)),
         }
-        Ok(())
     }
 }

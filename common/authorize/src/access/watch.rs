@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_cluster::{ClusterClient, Deadline, GroupError};
+use eggs_cluster::{ClusterClient, Deadline, ExpiringMap, GroupError};
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{DirectoryInfo, FilePlace, HeldInode, ShardQuery, ShardReply};
 use eggs_proto::{
@@ -16,12 +16,15 @@ use tokio::time::Instant;
 use super::check::is_below;
 use super::{AccessCheck, AccessNeed, AccessStop, AccessView};
 use crate::AuditLog;
+use crate::parents::ParentView;
 use crate::shard_query::ask_shard;
 
 /// A directory that moves below an audited one is audited after this time.
 const AUDIT_STALE: Duration = Duration::from_secs(1);
 /// A change waits so long for the shards that know whether it is audited.
 const AUDIT_TIMEOUT: Duration = Duration::from_millis(500);
+/// The source of a frozen inode never changes, so this only bounds the memory.
+const SOURCE_REMEMBERED: Duration = Duration::from_secs(60);
 
 /// Knows the parents of directories, and checks the requests of restricted clients. Clones share
 /// their knowledge.
@@ -31,6 +34,8 @@ const AUDIT_TIMEOUT: Duration = Duration::from_millis(500);
 pub struct AccessWatch {
     cluster: ClusterClient,
     view: Arc<Mutex<AccessView>>,
+    /// The inodes of which frozen ones are copies.
+    sources: Arc<ExpiringMap<InodeId, InodeId>>,
     began: Instant,
     pub audit: Arc<AuditLog>,
 }
@@ -41,6 +46,7 @@ impl AccessWatch {
         Self {
             cluster,
             view: Arc::default(),
+            sources: Arc::default(),
             began: Instant::now(),
             audit: Arc::default(),
         }
@@ -90,24 +96,84 @@ impl AccessWatch {
     }
 
     /// Returns true if such requests in a directory belong into the audit log. In doubt they do.
+    ///
+    /// A directory of a snapshot also counts as the directory of which it is a copy.
     pub async fn is_audited(&self, dir: InodeId, scope: AuditScope) -> bool {
         let is_root = |at| {
             self.cluster
                 .with_settings(|settings| settings.audited.get(&at) >= Some(&scope))
         };
         let deadline = Deadline::after(AUDIT_TIMEOUT);
+        let search = async {
+            let (mut at, mut found) = (Some(dir), self.find_root(dir, is_root, deadline).await?);
+            while let Some(frozen) = at.filter(|at| !found && at.is_frozen()) {
+                if let Some(source) = self.source_of(frozen, deadline).await? {
+                    found = self.find_root(source, is_root, deadline).await?;
+                }
+                let parent = |view: &ParentView, since| view.parent(frozen, since);
+                at = self.ask_until_known(parent, deadline).await?;
+            }
+            Ok::<_, GroupError>(found)
+        };
+        search.await.unwrap_or(true)
+    }
+
+    /// Returns true if a directory is one of some roots, or below one.
+    async fn find_root(
+        &self,
+        dir: InodeId,
+        is_root: impl Fn(InodeId) -> bool + Copy,
+        deadline: Deadline,
+    ) -> Result<bool, GroupError> {
+        let is_inside = |view: &ParentView, since| is_below(view, dir, since, is_root);
+        self.ask_until_known(is_inside, deadline).await
+    }
+
+    /// Asks shards for directories, until `decide` has what it needs.
+    async fn ask_until_known<T>(
+        &self,
+        decide: impl Fn(&ParentView, Duration) -> Result<T, ShardQuery>,
+        deadline: Deadline,
+    ) -> Result<T, GroupError> {
         let since = self.now().saturating_sub(AUDIT_STALE);
         loop {
-            let query = match is_below(&self.view.lock().parents, dir, since, is_root) {
-                Ok(verdict) => return verdict,
+            let query = match decide(&self.view.lock().parents, since) {
+                Ok(verdict) => return Ok(verdict),
                 Err(query) => query,
             };
             let now = self.now();
-            let Ok(answer) = ask_shard(&self.cluster, &query, deadline).await else {
-                return true;
-            };
+            let answer = ask_shard(&self.cluster, &query, deadline).await?;
             self.view.lock().parents.record_answer(&query, &answer, now);
         }
+    }
+
+    /// The inode of which a frozen one is a copy. Returns the frozen one if its shard cannot tell.
+    pub async fn original_of(&self, frozen: InodeId) -> InodeId {
+        let found = self.source_of(frozen, Deadline::after(AUDIT_TIMEOUT)).await;
+        found.ok().flatten().unwrap_or(frozen)
+    }
+
+    /// Returns `None` if the snapshot is gone.
+    async fn source_of(
+        &self,
+        frozen: InodeId,
+        deadline: Deadline,
+    ) -> Result<Option<InodeId>, GroupError> {
+        if let Some(known) = self.sources.get(frozen) {
+            return Ok(Some(known));
+        }
+        let inodes = vec![frozen];
+        let answer = ask_shard(
+            &self.cluster,
+            &ShardQuery::DescribeFrozen { inodes },
+            deadline,
+        )
+        .await?;
+        let Ok(ShardReply::FrozenInodes(found)) = answer else {
+            return Ok(None);
+        };
+        let source = found.first().map(|it| it.source);
+        Ok(source.inspect(|source| self.sources.insert(frozen, *source, SOURCE_REMEMBERED)))
     }
 
     /// Turns a directory into a root: it takes over the policies and retention locks that it

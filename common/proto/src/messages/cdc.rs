@@ -49,13 +49,22 @@ impl EntryName {
     }
 }
 
-/// What a client has seen of a directory before it decided to remove it.
+/// What a program that tidies up has seen of a directory, before it decided to remove it. Such a
+/// removal also needs a directory without [settings](crate::DirectorySettings).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemovalCondition {
     /// The name still refers to this directory.
     pub dir: InodeId,
     /// The directory still lacks this extended attribute.
     pub without: XattrName,
+}
+
+impl RemovalCondition {
+    /// The condition of a program that looks at no extended attribute.
+    pub fn of_directory(dir: InodeId) -> Self {
+        let without = XattrName::new("/").expect("the name is valid, but in no namespace");
+        Self { dir, without }
+    }
 }
 
 /// Changes that span shards.

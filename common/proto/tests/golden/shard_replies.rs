@@ -95,6 +95,7 @@ fn shard_replies_are_pinned() {
             Owners, Sorted, Delegated,
             Snapshot, Frozen, Catalog, Snapshots, FrozenInodes, FrozenEntries, HeldSpace, Quotas,
             Removed, Renamed, Ancestors, Preallocated, ManyLeased, Quiet, Images, HoldingFiles, Settled,
+            Settings,
         ],
         [
             ShardReply::Done,
@@ -170,6 +171,10 @@ fn shard_replies_are_pinned() {
             ShardReply::Images(Default::default()),
             ShardReply::HoldingFiles(vec![shard::HoldingFile { tree: DIR, frozen: FILE }]),
             ShardReply::Settled(shard::DraftSuccessor(Some(FILE))),
+            ShardReply::Settings({
+                use eggs_proto::DirectorySetting::*;
+                eggs_proto::DirectorySettings([RetentionLock, Audit, IdentityRoot, Quota, Policy, Schedule, Snapshots].into())
+            }),
         ],
         expect![[r#"
             Done 00
@@ -224,6 +229,7 @@ fn shard_replies_are_pinned() {
             Images 31000000000000
             HoldingFiles 320181848080808080048186808080808008
             Settled 33018186808080808008
+            Settings 340700010203040506
         "#]]
     );
 }

@@ -42,7 +42,7 @@ fn shard_queries_are_pinned() {
             Fsck, Tree, FsckTrees, TestLock,
             Owners, ListSorted, VisitVersionDirectories,
             Catalog, VisitCatalogs, VisitSnapshots, DescribeFrozen, ListFrozen, HeldSpace,
-            Subdirectories, ListImages, HoldingFiles,
+            Subdirectories, ListImages, HoldingFiles, Settings,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -84,6 +84,7 @@ fn shard_queries_are_pinned() {
             ShardQuery::Subdirectories { dir: DIR, limit: 1 },
             ShardQuery::ListImages { dir: DIR, unless: Some(DIR), after: None },
             ShardQuery::HoldingFiles { file: FILE },
+            ShardQuery::Settings { dir: DIR },
         ],
         golden_file("ShardQuery")
     );

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use eggs_authorize::access::{AccessWatch, needs};
-use eggs_authorize::{AuditLog, QuotaDemand, QuotaVerdict, QuotaWatch, RetentionWatch};
+use eggs_authorize::{
+    AuditLog, QuotaDemand, QuotaVerdict, QuotaWatch, RetentionWatch, check_removal,
+};
 use eggs_cdc::{CdcAnswer, CdcCommand};
 use eggs_cluster::{ClusterClient, Deadline};
 use eggs_host::{propose_error, read_error};
@@ -176,14 +178,15 @@ impl CdcService {
             }
             None => None,
         };
+        let removal = check_removal(&self.cluster, role, &operation, Deadline::at(deadline));
+        let refusal = retention.or(Box::pin(removal).await?);
         self.barriers.wait_for_end(deadline).await?;
         let quota = match QuotaDemand::of_transaction(&operation) {
             Some(demand) => self.quotas.check_demand(demand).await,
             None => QuotaVerdict::Fits,
         };
         let quota = (quota == QuotaVerdict::Exceeds).then_some(Refusal::QuotaExceeded);
-        let begin = match admit_change(operation.growth(), role, group.space(), retention.or(quota))
-        {
+        let begin = match admit_change(operation.growth(), role, group.space(), refusal.or(quota)) {
             Admission::RefuseInLog(refusal) => CdcCommand::Refuse { id, refusal },
             Admission::RefuseAtOnce(refusal) => return Err(refusal.into()),
             Admission::Propose => CdcCommand::Begin { id, operation },

@@ -1,15 +1,19 @@
 //! Requests of restricted clients (ADR 57). A replica checks their rights before it does anything
 //! else with them. A follower may only permit: the leader decides all other cases.
 
-use eggs_authorize::access::{AccessNeed, needs};
+use eggs_authorize::access::{AccessNeed, InodeUse, needs};
 use eggs_cluster::Deadline;
 use eggs_host::read_error;
 use eggs_machine::StoreRead;
 use eggs_proto::settings::RateLimits;
-use eggs_proto::shard::{HeldInode, QueryRoute, ShardQuery, ShardReply, ShardRequest, SortedPage};
+use eggs_proto::shard::{
+    HeldInode, QueryRoute, ShardChange, ShardQuery, ShardReply, ShardRequest, SnapshotUpdate,
+    SortedPage, UpdateSnapshot,
+};
+use eggs_proto::snapshot::SnapshotHold;
 use eggs_proto::{
-    AccessProblem, AccessRight, AclKind, CallError, CallResult, ClientIdentity, Cookie, InodeId,
-    Ownership, Refusal,
+    AccessProblem, AccessRight, AclKind, CallError, CallResult, ClientIdentity, Cookie,
+    HOLDS_OF_IDENTITIES, InodeId, Ownership, Refusal,
 };
 use eggs_rpc::Peer;
 
@@ -24,7 +28,7 @@ impl ShardService {
         call: &RequestContext<'_>,
         peer: &Peer,
         identity: &ClientIdentity,
-        request: ShardRequest,
+        mut request: ShardRequest,
     ) -> CallResult<ShardReply> {
         if let Err(error) = self.authorize_call(call, identity, &request).await {
             // Clients also ask for leases of directories that they may only search.
@@ -41,6 +45,13 @@ impl ShardService {
             let outcome = [("outcome", errors::outcome_label(&answer))];
             self.metrics.queries.get_or_create(&outcome).inc();
             return answer;
+        }
+        if let ShardRequest::Change { change, .. } = &mut request
+            && let ShardChange::UpdateSnapshot(UpdateSnapshot { update, .. }) = change
+            && let SnapshotUpdate::Hold(holder) | SnapshotUpdate::Release(holder) = update
+            && self.cluster.map().level.permits(&HOLDS_OF_IDENTITIES)
+        {
+            *holder = SnapshotHold::holder_for_identity(&identity.name, *holder);
         }
         let listed = listed_xattrs(&request);
         match self.answer_audited(call, peer, request).await? {
@@ -59,14 +70,22 @@ impl ShardService {
                 Ok(ShardReply::Walked { dentries, refusal })
             }
             ShardReply::Xattrs(mut all) if identity.obeys_modes() => {
+                all.retain(|it| identity.may_see_xattr(&it.name));
                 let held = listed.map(|inode| read_holder(call, inode, None));
                 let owner = held.transpose()?.and_then(|held| held.ownership);
                 if !owner.is_some_and(|owner| owner.is_readable_by(identity)) {
                     all.iter_mut()
-                        .filter(|it| AclKind::of_name(it.name.as_bytes()).is_none())
+                        .filter(|it| InodeUse::of_xattr_value(&it.name) == InodeUse::Content)
                         .for_each(|xattr| xattr.value.clear());
                 }
                 Ok(ShardReply::Xattrs(all))
+            }
+            // A restore needs only the original of a directory.
+            ShardReply::FrozenInodes(mut all) if identity.obeys_modes() => {
+                for frozen in &mut all {
+                    (frozen.xattrs, frozen.digest, frozen.detail) = Default::default();
+                }
+                Ok(ShardReply::FrozenInodes(all))
             }
             ShardReply::Sorted(mut page) if identity.obeys_modes() => {
                 hide_unreadable_values(call, identity, &mut page)?;

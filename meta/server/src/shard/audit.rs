@@ -1,7 +1,7 @@
 //! Finds the changes of a shard that belong into the audit log.
 
 use eggs_proto::CallResult;
-use eggs_proto::shard::{InodeOwner, ShardReply, ShardRequest};
+use eggs_proto::shard::{ShardReply, ShardRequest};
 use eggs_rpc::Peer;
 
 use super::access::read_holder;
@@ -45,10 +45,7 @@ impl ShardService {
         };
         call.ready_to_read().await?;
         let found = change.inode.map(|inode| read_holder(call, inode, None));
-        let holder = match found.transpose()?.map(|found| found.holder) {
-            Some(InodeOwner::Directory(dir)) => Some(dir),
-            Some(InodeOwner::Writer | InodeOwner::Unknown | InodeOwner::Nameless) | None => None,
-        };
+        let holder = found.transpose()?.map(|found| found.holder);
         change.run_logged(&self.access, peer, holder, answer).await
     }
 }

@@ -21,21 +21,36 @@ impl ShardService {
         call: &RequestContext<'_>,
         peer: &Peer,
         verb: &str,
-        inode: InodeId,
+        mut inode: InodeId,
     ) -> CallResult<()> {
         let shard = call.shard;
-        let found = call.read_state(|store| {
-            let holder = eggs_shard::inode_owner(shard, store, inode, None)?.holder;
-            eggs_shard::file_name(shard, store, inode).map(|name| (holder, name))
-        });
-        let (dir, name) = match found? {
-            (InodeOwner::Directory(dir), name) => (Some(dir), name.as_ref().map(escape_name)),
-            (InodeOwner::Writer | InodeOwner::Unknown | InodeOwner::Nameless, _) => (None, None),
+        let find = |inode| {
+            let found = call.read_state(|store| {
+                let holder = eggs_shard::inode_owner(shard, store, inode, None)?.holder;
+                eggs_shard::file_name(shard, store, inode).map(|name| (holder, name))
+            });
+            found.map(|found| match found {
+                (InodeOwner::Directory(dir), name) => (Some(dir), name.as_ref().map(escape_name)),
+                (InodeOwner::Writer | InodeOwner::Unknown | InodeOwner::Nameless, _) => {
+                    (None, None)
+                }
+            })
         };
+        let (mut dir, mut name) = find(inode)?;
         if let Some(dir) = dir
             && !self.access.is_audited(dir, AuditScope::Reads).await
         {
             return Ok(());
+        }
+        // An operator looks for the file and the directory of which these are copies.
+        let is_in_snapshot = inode.is_frozen();
+        if is_in_snapshot {
+            inode = self.access.original_of(inode).await;
+            if let Some(dir) = &mut dir {
+                *dir = self.access.original_of(*dir).await;
+            }
+            let (present_dir, present_name) = find(inode)?;
+            name = present_name.filter(|_| present_dir == dir);
         }
         let line = json!({
             "event": "read",
@@ -43,6 +58,7 @@ impl ShardService {
             "directories": dir.as_slice(),
             "names": name.as_slice(),
             "inode": name.is_none().then_some(inode),
+            "in_snapshot": is_in_snapshot,
         });
         AuditLog::log_access(peer, line);
         Ok(())
@@ -83,6 +99,7 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
         Q::Lookup { .. }
         | Q::Stat { .. }
         | Q::Directory { .. }
+        | Q::Settings { .. }
         | Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }

@@ -52,7 +52,8 @@ impl ShardService {
             &change,
             Deadline::at(call.deadline),
         );
-        let refusal = retention.or(recording.await?);
+        let removal = self.check_removal(call, &change).await?;
+        let refusal = retention.or(removal).or(recording.await?);
         let now = clock::date();
         let (used, sets_root_policy) = (stored_by(&change), sets_root_policy(&change));
         let watched = WatchedChange::from_change(&change);
@@ -91,6 +92,12 @@ impl ShardService {
             self.events.queue_event(event);
         }
         let mut reply = reply?;
+        if let ShardReply::Delegated(all) = &mut reply {
+            // The holder must not accept an `rmdir` that the shard is going to refuse.
+            for delegated in all {
+                delegated.is_removable &= !self.retention.has_lock(delegated.dir);
+            }
+        }
         if let Some((tree, name)) = deleted {
             let by = call.origin;
             self.events

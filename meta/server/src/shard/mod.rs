@@ -10,6 +10,7 @@ mod data_events;
 mod disk_weights;
 mod leader;
 mod query;
+mod removal;
 mod schemes;
 mod service;
 mod tree_totals;

@@ -139,6 +139,9 @@ impl ShardService {
         if let ShardReply::Directory(info) = &mut reply {
             info.has_retention_lock = self.retention.has_lock(info.attributes.inode);
         }
+        if let (ShardQuery::Settings { dir }, ShardReply::Settings(stored)) = (query, &mut reply) {
+            *stored = eggs_authorize::all_settings(&self.cluster, *dir, std::mem::take(stored))?;
+        }
         Ok(reply)
     }
 

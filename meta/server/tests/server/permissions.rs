@@ -113,7 +113,7 @@ async fn reads_obey_file_modes() {
         (owned(OTHER, TEAM, 0o604), false),
         (owned(OTHER, STRANGERS, 0o660), false),
         (owned(OTHER, STRANGERS, 0o604), true),
-        (owned(OTHER, STRANGERS, 0o701), true),
+        (owned(OTHER, STRANGERS, 0o701), false),
     ] {
         let name = files.len().to_string();
         let file = create_as(&mut c, ROOT, &name, attributes).await.unwrap();

@@ -350,6 +350,7 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
         | Q::DescribeFrozen { .. }
         | Q::ListFrozen { .. }
         | Q::HeldSpace { .. }
+        | Q::Settings { .. }
         | Q::HoldingFiles { .. }
         | Q::Subdirectories { .. }
         | Q::Fsck { .. }

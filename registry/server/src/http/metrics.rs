@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use eggs_admin::format::disk::show_state;
 use eggs_admin::reports::status::severity_name;
 use eggs_proto::StorageClass;
-use eggs_proto::registry::{ScheduledJobKind, ScheduledJobStatus, Severity};
-use eggs_registry_state::{ClusterTotals, GroupCondition, HEALTH_CODES};
+use eggs_proto::registry::Severity;
+use eggs_registry_state::{ClusterTotals, GroupCondition, HEALTH_CODES, JobLag};
 
 use crate::status::{AppliedState, group_state_name};
 
@@ -83,17 +83,16 @@ impl RegistryMetrics {
         self.scrubbed.set(to_gauge(scrubbed));
     }
 
-    fn update_jobs(&self, jobs: &[ScheduledJobStatus]) {
-        let (schedules, mirrors): (Vec<_>, Vec<_>) = jobs
-            .iter()
-            .partition(|status| status.job.kind == ScheduledJobKind::Schedule);
+    fn update_jobs(&self, jobs: &[JobLag]) {
+        let (schedules, mirrors): (Vec<&JobLag>, Vec<_>) =
+            jobs.iter().partition(|job| !job.is_mirror);
         let lag_ms = mirrors.iter().map(|status| status.lag_ms).max();
         self.mirror_lag.set(lag_ms.unwrap_or(0) as f64 / 1000.0);
         for (all, current_state, late_state) in [
             (mirrors, "mirror_current", "mirror_late"),
             (schedules, "schedule_current", "schedule_late"),
         ] {
-            let late = all.iter().filter(|status| status.is_late()).count();
+            let late = all.iter().filter(|job| job.is_late).count();
             for (state, count) in [(current_state, all.len() - late), (late_state, late)] {
                 let gauge = self.jobs.get_or_create(&[("state", state)]);
                 gauge.set(to_gauge(count as u64));

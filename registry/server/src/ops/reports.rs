@@ -13,6 +13,7 @@ use eggs_proto::registry::{
     ReportSpace, ReportWork, SCHEMES_MAX, ScheduledJobKind, SpaceLevel,
 };
 use eggs_proto::replicas::TROUBLES_MAX;
+use eggs_proto::snapshot::SNAPSHOT_HOLDS_MAX;
 use eggs_proto::{CallError, CallResult, InvalidArgument, Refusal};
 use eggs_registry_state::{
     ClusterActivity, GROUPS_MAX, RegistryCommand, is_news, read_jobs, read_members, replica_report,
@@ -173,12 +174,22 @@ impl Operation for ReportScheduledJob {
         {
             return Err(Refusal::Invalid(InvalidArgument::Range).into());
         }
+        // The reader of one directory must not use up the room of all mirrors.
+        let others = cx.read_state(read_jobs).await?.into_iter().map(|it| it.job);
+        let peers = Vec::from_iter(others.filter(|it| it.tree == self.job.tree));
+        let is_new_mirror = self.progress.is_some()
+            && self.job.kind != ScheduledJobKind::Schedule
+            && !peers.contains(&self.job);
+        if is_new_mirror && peers.len() >= SNAPSHOT_HOLDS_MAX {
+            return Err(Refusal::Invalid(InvalidArgument::List).into());
+        }
         cx.propose_without_id(self.into()).await
     }
 }
 
 impl Operation for ListScheduledJobs {
-    const CALLER: Caller<Self> = Caller::Unrestricted;
+    /// The reply has paths, which a block server does not get.
+    const CALLER: Caller<Self> = Caller::ClientSecretOr(Gc);
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
         cx.read_state(read_jobs).await

@@ -31,7 +31,10 @@ pub(crate) struct EventPage {
 /// The detail of an event as a visitor may see it. A filter sees no more, or it would reveal the
 /// rest letter by letter.
 fn visible_detail(event: &ClusterEvent, role: Option<DashboardRole>) -> &str {
+    // Version 0.3.0 wrote paths into these findings, and the log may still have its events.
+    let had_paths = ["MIRROR_BEHIND", "SNAPSHOT_OVERDUE"].map(|code| event.text.starts_with(code));
     match (event.kind, role) {
+        (EventKind::Health, None) if had_paths.contains(&true) => "",
         (EventKind::Command, None | Some(DashboardRole::User)) => "",
         (EventKind::Command, Some(DashboardRole::Operator))
         | (EventKind::Process | EventKind::Disk | EventKind::Health, _) => &event.detail,

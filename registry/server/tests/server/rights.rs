@@ -19,9 +19,9 @@ const RIGHTS: &[(&str, &str)] = &[
     (
         "client, shard, cdc, blocks, gc",
         "GetMap GetMapPart GetLastKnown GetHealth GetDataStatus ListWork GetUpgradeStatus \
-         ListLostProcesses GetClock ListDisks ListReviews ListScheduledJobs",
+         ListLostProcesses GetClock ListDisks ListReviews",
     ),
-    ("client, gc", "ReportScheduledJob"),
+    ("client, gc", "ReportScheduledJob ListScheduledJobs"),
     ("client", "IssueSignInCode"),
     ("shard, cdc, blocks, gc", "GetSettings ListIdentities"),
     (

@@ -20,6 +20,7 @@ mod space;
 mod words;
 
 pub use groups::{GroupCondition, registry_without_quorum};
+pub use jobs::JobLag;
 pub use remedy::Remedy;
 pub use replicas::replica_troubles;
 

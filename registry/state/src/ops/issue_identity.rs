@@ -4,20 +4,21 @@ use eggs_machine::{Fault, StoreRead};
 use eggs_proto::credential::CertificateSubject;
 use eggs_proto::registry::IssueIdentity;
 use eggs_proto::{
-    Checksum, ClientIdentity, IDENTITIES_MAX, InvalidArgument, IssuedIdentity, Refusal, Time,
+    Checksum, ClientIdentity, IDENTITIES_MAX, InvalidArgument, IssuedIdentity, KEPT_SETTINGS,
+    Refusal, Time,
 };
 
 use crate::map_log::MapEntry;
-use crate::record::ClientIdentityRecord;
-use crate::tables::{self, CLIENT_IDENTITIES};
+use crate::record::{ClientIdentityRecord, LevelRecord};
+use crate::tables::{self, CLIENT_IDENTITIES, LEVEL};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// How long an identity stays in the list after all its credentials have expired, in milliseconds.
 const KEPT_MS: u64 = 30 * 24 * 3600 * 1000;
 
 /// Notes the identity and chooses the serial number of the credential. Earlier credentials stay
-/// valid until they expire, unless the identity was revoked. Servers need not know, so the epoch
-/// stays.
+/// valid until they expire, unless the identity was revoked. Servers protect its roots, so the
+/// epoch grows if those are new.
 impl ApplyRequest for IssueIdentity {
     fn apply(self, tx: &mut Transaction<'_>) -> Result<ClientIdentity, CommandError> {
         let Self { mut identity } = self;
@@ -38,6 +39,8 @@ impl ApplyRequest for IssueIdentity {
         }
         let key = key_of(&identity.name);
         let known: Option<ClientIdentityRecord> = tables::get(tx.store, CLIENT_IDENTITIES, key)?;
+        let valid = known.as_ref().filter(|it| !it.issued.is_revoked());
+        let has_new_roots = valid.is_none_or(|it| it.issued.identity.roots != identity.roots);
         let (mut valid_from, mut expires_max) = (0, identity.expires);
         identity.serial = tx.now.0;
         match known {
@@ -65,6 +68,10 @@ impl ApplyRequest for IssueIdentity {
             expires_steady: tx.steady.plus_ms(expires_max.ms_since(tx.now)),
         };
         tables::put(tx.store, CLIENT_IDENTITIES, key, &record);
+        let cluster: LevelRecord = tables::get(tx.store, LEVEL, ())?.unwrap_or_default();
+        if has_new_roots && cluster.level.permits(&KEPT_SETTINGS) {
+            tx.advance_epoch(MapEntry::Rules);
+        }
         Ok(identity)
     }
 }

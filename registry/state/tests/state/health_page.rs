@@ -321,7 +321,7 @@ const CODES: &[Described] = &[
         severity: "degraded or down",
         meaning: "Down: too few disks have room for a block plus 64 MiB. Degraded: in the last 20 seconds, disks with room refused a writer or did not answer it. Or, in the last minute, a mount could not store changes that it had accepted; its log says where their bytes are.",
         effect: "Writes fail with `ENOSPC`.",
-        action: "`eggscli disk list` shows the free space. If there is enough, read the logs of the writer and of `eggsblocks`.",
+        action: "`eggscli disk list` shows the free space. If there is enough, read the logs of the writer and of `eggsblocks`. If a mount has kept bytes, [put them back](../use/mount.md#recover-bytes-that-the-cluster-has-refused).",
     },
 ];
 

@@ -42,7 +42,7 @@ fn lag_of_a_silent_mirror_grows_until_it_reports_or_is_retired() {
     registry.seconds(1, &heartbeats);
     assert_eq!(registry.codes(), ["MIRROR_BEHIND"]);
     let what = &check_health(&registry.view()).findings[0].what;
-    assert_eq!(what, "1 mirror is behind: /data to b (11 seconds)");
+    assert_eq!(what, "1 mirror is behind, by up to 11 seconds");
 
     registry.command(&lagging(mirror("b"), None)).unwrap();
     assert_eq!(registry.codes(), ["MIRROR_BEHIND"], "it has only restarted");

@@ -100,8 +100,11 @@ async fn one(
             ..InterposerOptions::of(&plan.nemesis)
         },
     )?;
-    let programs = interposer.programs();
-    let cluster = tokio::task::spawn_blocking(move || TestCluster::start_in(programs, options));
+    let launcher = interposer.clone();
+    let cluster = tokio::task::spawn_blocking(move || {
+        let cluster = TestCluster::start_in(launcher.programs(), options)?;
+        launcher.mix_versions(&cluster).map(|()| cluster)
+    });
     let cluster = Arc::new(cluster.await.context("wait for the cluster")??);
     let outcome = tokio::select! {
         outcome = run_chaos(cluster.clone(), Some(interposer.clone()), plan, say) => Some(outcome),

@@ -194,6 +194,9 @@ pub enum ShardQuery {
     },
     /// The frozen files that have content of this file or old version. → `HoldingFiles`
     HoldingFiles { file: InodeId },
+    /// The settings of a directory, also of a removed one. It needs
+    /// [`KEPT_SETTINGS`](crate::KEPT_SETTINGS). → `Settings`
+    Settings { dir: InodeId },
 }
 
 impl ShardQuery {
@@ -215,6 +218,7 @@ impl ShardQuery {
             | Self::List { dir, .. }
             | Self::ListImages { dir, .. }
             | Self::Directory { dir }
+            | Self::Settings { dir }
             | Self::Versions { dir, .. }
             | Self::Walk { dir, .. }
             | Self::Catalog { tree: dir }

@@ -11,8 +11,8 @@ use crate::fsck::{FsckPage, TreeFsckPage};
 use crate::snapshot::{SnapshotCatalog, SnapshotInfo, SnapshotRange};
 use crate::tree::{TreeReport, TreeTotals};
 use crate::{
-    Attributes, BlockFacts, ContentStamp, Cookie, Extent, FileTime, InodeId, MacTag, Name,
-    NameHash, Policy, QuotaUse, ReferenceId, Refusal, Time, UnexpectedReply, Xattr,
+    Attributes, BlockFacts, ContentStamp, Cookie, DirectorySettings, Extent, FileTime, InodeId,
+    MacTag, Name, NameHash, Policy, QuotaUse, ReferenceId, Refusal, Time, UnexpectedReply, Xattr,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -142,6 +142,7 @@ pub enum ShardReply {
     HoldingFiles(Vec<HoldingFile>),
     /// The reply to `SettleAbandoned`.
     Settled(DraftSuccessor),
+    Settings(DirectorySettings),
 }
 
 variants! {
@@ -168,6 +169,7 @@ variants! {
     Renamed(Option<NewDentry>)
     Ancestors(Ancestors)
     Settled(DraftSuccessor)
+    Settings(DirectorySettings)
     Preallocated(Vec<StartedFile>)
     Published(NewDentry)
     LockConflict(Option<LockRange>)

@@ -3,12 +3,12 @@
 //! A client may still finish a snapshot whose deadline has passed. The collector releases only what
 //! the catalog no longer lists.
 
-use eggs_proto::Refusal;
 use eggs_proto::shard::{SnapshotUpdate, UpdateSnapshot};
 use eggs_proto::snapshot::{
-    HISTORY_MAX, HOLD_MS, RECORDING_MS, SNAPSHOT_HOLDS_MAX, SnapshotCatalog, SnapshotHold,
-    SnapshotLineage, SnapshotStage,
+    HISTORY_MAX, HOLD_MS, IDENTITY_HOLDS_MAX, RECORDING_MS, SNAPSHOT_HOLDS_MAX, SnapshotCatalog,
+    SnapshotHold, SnapshotId, SnapshotInfo, SnapshotLineage, SnapshotOrigin, SnapshotStage,
 };
+use eggs_proto::{HOLDS_OF_IDENTITIES, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
@@ -23,6 +23,10 @@ impl Operation for UpdateSnapshot {
         let id = self.snapshot;
         state.read().check_shard(id.tree)?;
         let mut catalog = state.read().catalog(id.tree)?;
+        let has_room = match self.update {
+            SnapshotUpdate::Hold(holder) => has_room_for(state, &catalog, id, holder),
+            _no_new_hold => true,
+        };
         let info = catalog.snapshots.iter_mut().find(|info| info.id == id);
         let info = info.ok_or(Refusal::NoSnapshot)?;
         info.holds.retain(|hold| state.steady < hold.until);
@@ -51,7 +55,7 @@ impl Operation for UpdateSnapshot {
             }
             (SnapshotUpdate::Hold(holder), _) => {
                 info.holds.retain(|hold| hold.holder != holder);
-                if info.holds.len() >= SNAPSHOT_HOLDS_MAX {
+                if !has_room {
                     return Err(Refusal::SnapshotBusy.into());
                 }
                 let until = state.steady.plus_ms(HOLD_MS);
@@ -69,7 +73,7 @@ impl Operation for UpdateSnapshot {
             {
                 return Err(Refusal::Forbidden.into());
             }
-            (SnapshotUpdate::Delete, SnapshotStage::Published) if !info.holds.is_empty() => {
+            (SnapshotUpdate::Delete, SnapshotStage::Published) if is_held(state, info) => {
                 return Err(Refusal::SnapshotBusy.into());
             }
             (SnapshotUpdate::Expire, SnapshotStage::Published) => {
@@ -86,6 +90,38 @@ impl Operation for UpdateSnapshot {
         }
         Ok(state.put_catalog(id.tree, catalog)?)
     }
+}
+
+/// Identities have limits of their own, so they cannot keep other mirrors from a snapshot.
+fn has_room_for(
+    state: &ShardState<'_>,
+    catalog: &SnapshotCatalog,
+    id: SnapshotId,
+    holder: u64,
+) -> bool {
+    let until = state.steady;
+    let own = identity_of(state, &SnapshotHold { holder, until });
+    let (mut on_snapshot, mut of_identity) = (0, 0);
+    for info in &catalog.snapshots {
+        let is_other = |it: &&SnapshotHold| (info.id, it.holder) != (id, holder);
+        let others = info.holds.iter().filter(is_other);
+        for other in others.filter(|it| state.steady < it.until) {
+            let other = identity_of(state, other);
+            on_snapshot += usize::from(info.id == id && other.is_some() == own.is_some());
+            of_identity += usize::from(own.is_some() && other == own);
+        }
+    }
+    on_snapshot < SNAPSHOT_HOLDS_MAX && of_identity < IDENTITY_HOLDS_MAX
+}
+
+/// An identity delays schedules and mirrors, but no user who deletes a snapshot that a user made.
+fn is_held(state: &ShardState<'_>, info: &SnapshotInfo) -> bool {
+    let is_of_user = info.origin == SnapshotOrigin::Request;
+    (info.holds.iter()).any(|hold| !is_of_user || identity_of(state, hold).is_none())
+}
+
+fn identity_of(state: &ShardState<'_>, hold: &SnapshotHold) -> Option<u64> {
+    (hold.identity()).filter(|_| state.level.permits(&HOLDS_OF_IDENTITIES))
 }
 
 fn remember_snapshot(catalog: &mut SnapshotCatalog, lineage: SnapshotLineage) {

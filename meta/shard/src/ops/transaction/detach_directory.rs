@@ -3,7 +3,7 @@
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::DetachDirectory;
-use eggs_proto::{InodeId, InvalidArgument, Refusal};
+use eggs_proto::{InodeId, InvalidArgument, KEPT_SETTINGS, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::DirectoryStatus;
@@ -32,7 +32,10 @@ impl Operation for DetachDirectory {
         }
         if let Some(condition) = &self.condition
             && (condition.dir != self.dir
-                || state.read().xattr(self.dir, &condition.without)?.is_some())
+                || state.read().xattr(self.dir, &condition.without)?.is_some()
+                // The leader has checked this, but a client may have set a policy since.
+                || (state.level.permits(&KEPT_SETTINGS)
+                    && !state.read().settings(self.dir)?.is_empty()))
         {
             return Err(Refusal::Changed.into());
         }

@@ -3,12 +3,12 @@
 //! A refusal leaves the state unchanged. The client can send the same proofs again.
 
 use eggs_proto::shard::{NewDentry, Publish, PublishTarget, Replace};
-use eggs_proto::{AclKind, ExpectedFile, Name};
+use eggs_proto::{AclKind, ExpectedFile, INHERITANCE_WITH_ACL, Name};
 
 use super::last_content::{LastProofs, complete_content, growth_of, verify_last};
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::prepare::PrepareContext;
-use crate::records::{CommonAttributes, FileContent};
+use crate::records::FileContent;
 use crate::result::OpResult;
 use crate::state::{OpenDirectory, OpenTransient, ShardState, StateReader};
 
@@ -35,11 +35,15 @@ impl Operation for Publish {
             OpenDirectory::open_attached(state, dir)?,
             file.attributes.mode,
         );
-        file.attributes = match AclKind::Access.is_in(before) {
-            true => CommonAttributes::new(&self.attributes, state.now)?,
-            false => state.inherit_attributes(file.id, self.attributes, &dir)?,
+        let (mut chosen, own) = (self.attributes, &dir.record.attributes);
+        let mut parent = state.read().ownership(dir.id, own, AclKind::Default)?;
+        if AclKind::Access.is_in(before) {
+            parent.acl = None; // the ACL of the file takes the place of the default one
+            if !state.level.permits(&INHERITANCE_WITH_ACL) {
+                chosen.mode &= !(chosen.umask.take().unwrap_or(0) & 0o777);
+            }
         }
-        .with_ctime(self.ctime);
+        file.attributes = (state.inherit_from(file.id, chosen, &parent)?).with_ctime(self.ctime);
         state.adapt_acl(file.id, &mut file.attributes, (file.id, before))?;
         match self.target {
             PublishTarget::Name { name, replace, .. } => {

@@ -27,6 +27,7 @@ pub(crate) fn read_only_subject(query: &Q) -> Option<InodeId> {
         | Q::Owners { .. }
         | Q::TestLock { .. }
         | Q::Catalog { .. }
+        | Q::Settings { .. }
         | Q::DescribeFrozen { .. }
         | Q::ListFrozen { .. } => return None,
         Q::VisitTransients { .. }
