@@ -46,12 +46,12 @@ def a_refused_file_never_reads_as_empty():
     for number in range(100):  # until the mount knows both policies
         writer = create(path := f'{mount.here}/{number}', content)
         reader = os.open(path, os.O_RDONLY)
-        outcome(os.close, writer), outcome(os.fsync, reader)
+        refusals = [outcome(os.close, writer)[0], outcome(os.fsync, reader)[0]]
         error, found = outcome(os.pread, reader, len(content), 0)
         outcome(os.close, reader)
         assert error or found == content, f'it has {len(found)} bytes'
-        if 'the bytes are in' in mount.log.read_text():
-            return
+        if any(refusals):
+            return until(lambda: 'the bytes are in' in mount.log.read_text())
     raise AssertionError('the cluster has refused no file')
 
 
