@@ -32,5 +32,5 @@ pub mod work;
 
 pub use error::{AdminError, AdminResult, ErrorContext};
 pub use outcome::{ChangeReceipt, ReportVerdict};
-pub use requests::{fetch_settings, find_directory_paths};
+pub use requests::{fetch_settings, find_directory_paths, list_transient_files};
 pub use session::{AdminSession, ProgressStep, StepProgress};

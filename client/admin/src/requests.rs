@@ -10,7 +10,7 @@ use eggs_client::{Client, ClientError, FollowLast, Resolved};
 use eggs_proto::meta::{MetaReply, MetaRequest, ReplicaInfo};
 use eggs_proto::registry::GetSettings;
 use eggs_proto::settings::ClusterSettings;
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::shard::{ShardQuery, ShardReply, TransientInfo};
 use eggs_proto::{
     CallError, ClusterMap, DiskId, GroupId, InodeId, LIST_ENTRIES_MAX, NodeId, Refusal, ShardId,
 };
@@ -115,6 +115,37 @@ pub(crate) fn list_inodes(
         Ok(Some((stream::iter(inodes.into_iter().map(Ok)), cursor)))
     });
     Box::pin(pages).try_flatten()
+}
+
+/// Lists the transient files of a shard, each with the milliseconds until it expires.
+///
+/// # Errors
+/// Fails if the shard is unreachable. A retry is safe.
+pub async fn list_transient_files(
+    client: &Client,
+    shard: ShardId,
+) -> Result<Vec<(TransientInfo, u64)>, ClientError> {
+    let (mut all, mut after, limit) = (Vec::new(), None, LIST_ENTRIES_MAX);
+    loop {
+        let query = ShardQuery::VisitTransients { after, limit };
+        let ShardReply::Transients {
+            transients,
+            more,
+            now,
+        } = client.shard_query(shard, query).await?
+        else {
+            let what = format!("shard {shard}");
+            return Err(ClientError::Protocol { what });
+        };
+        after = transients.last().map(|last| (last.deadline, last.file));
+        all.extend(transients.into_iter().map(|info| {
+            let ms_left = info.deadline.ms_since(now);
+            (info, ms_left)
+        }));
+        if !more || after.is_none() {
+            return Ok(all);
+        }
+    }
 }
 
 /// Streams the files of a shard that have blocks on a disk, including old versions.

@@ -48,7 +48,9 @@ fn empty(cluster: &TestCluster, hosts @ [_, lost]: [&str; 2], life: Duration) ->
     }
     eventually(BOUND, || {
         let status = json("gc status --json")?;
-        ensure!(status["files"] == 0, "the disks are not empty: {status}");
+        // A killed collector leaves the transient files of its repairs, which last ten minutes.
+        let is_empty = status["files"] == status["files_unpublished"];
+        ensure!(is_empty, "the disks are not empty: {status}");
         Ok(())
     })?;
     cluster.eggsrun(&["start", lost])?.ok()?;

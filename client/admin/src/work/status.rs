@@ -17,7 +17,7 @@ use crate::format::table::TextTable;
 use crate::format::time::show_span;
 use crate::format::{show_optional, to_strings};
 use crate::outcome::ChangeReceipt;
-use crate::requests::{SHARDS_IN_FLIGHT, list_files_on_disk};
+use crate::requests::{SHARDS_IN_FLIGHT, list_files_on_disk, list_transient_files};
 
 /// The number of files by the number of lost disks that they use. Missing blocks count as one disk.
 type FilesByLosses = BTreeMap<u32, u64>;
@@ -28,6 +28,9 @@ pub struct WorkReport {
     collectors: Vec<String>,
     files: u64,
     files_by_lost_disks: FilesByLosses,
+    /// Those of `files` that repair cannot change, because they are being written, or because
+    /// their writer has died. They wait until they are published, or until they expire.
+    files_unpublished: u64,
     scrub_age_ms: Option<u64>,
     work: Vec<WorkStatus>,
 }
@@ -87,7 +90,7 @@ pub async fn control_work(
 pub async fn fetch_work_report(client: &Client) -> AdminResult<WorkReport> {
     let map = client.reload_map().await.context("fetch the cluster map")?;
     let files = count_losses(client, &map).await;
-    let files = files.context("count the files with lost blocks")?;
+    let (files, files_unpublished) = files.context("count the files with lost blocks")?;
     let data = client
         .maintenance()
         .data_status()
@@ -98,12 +101,17 @@ pub async fn fetch_work_report(client: &Client) -> AdminResult<WorkReport> {
         collectors: to_strings(nodes.filter(|node| node.role() == ProcessRole::Gc)),
         files: files.values().sum(),
         files_by_lost_disks: files,
+        files_unpublished,
         scrub_age_ms: data.scrubbed.map(|time| map.time.ms_since(time)),
         work: list_work(client).await?,
     })
 }
 
-async fn count_losses(client: &Client, map: &ClusterMap) -> Result<FilesByLosses, ClientError> {
+/// Returns all files with lost blocks, and the number of those that are not published.
+async fn count_losses(
+    client: &Client,
+    map: &ClusterMap,
+) -> Result<(FilesByLosses, u64), ClientError> {
     let mut lost = vec![DiskId::NOWHERE];
     lost.extend(map.disks.iter().filter_map(|info| match info.state {
         DiskState::Stale | DiskState::Decommissioned => Some(info.disk_id),
@@ -116,13 +124,21 @@ async fn count_losses(client: &Client, map: &ClusterMap) -> Result<FilesByLosses
         while let Some(file) = files.try_next().await? {
             *losses.entry(file).or_insert(0) += 1;
         }
-        Ok::<_, ClientError>(losses.into_values())
+        let transients = match losses.is_empty() {
+            true => Vec::new(),
+            false => list_transient_files(client, shard).await?,
+        };
+        let unpublished = (transients.iter())
+            .filter(|(info, _)| info.draft.is_none() && losses.contains_key(&info.file));
+        Ok::<_, ClientError>((unpublished.count() as u64, losses.into_values()))
     });
     let (mut shards, mut counts) = (shards.buffered(SHARDS_IN_FLIGHT), FilesByLosses::new());
-    while let Some(losses) = shards.try_next().await? {
+    let mut all_unpublished = 0;
+    while let Some((unpublished, losses)) = shards.try_next().await? {
+        all_unpublished += unpublished;
         losses.for_each(|disks| *counts.entry(disks).or_default() += 1);
     }
-    Ok(counts)
+    Ok((counts, all_unpublished))
 }
 
 fn show_activity(status: &WorkStatus) -> String {
@@ -170,7 +186,15 @@ impl Display for WorkReport {
         for (disks, files) in self.files_by_lost_disks.range(2..).rev() {
             writeln!(f, "  {files} on {disks} lost disks")?;
         }
-        if self.files > 0 {
+        if self.files_unpublished > 0 {
+            writeln!(
+                f,
+                "  {} are not published, so they wait until they are, or until they expire; \
+                 `eggscli transient-files` lists them",
+                self.files_unpublished
+            )?;
+        }
+        if self.files > self.files_unpublished {
             writeln!(f, "  `eggscli gc damaged` lists those that are in danger")?;
             if repair.is_some_and(|repair| show_activity(repair) == "idle") {
                 writeln!(f, "  repair begins ten minutes after a disk fell silent")?;
@@ -212,6 +236,7 @@ mod tests {
             collectors: to_strings(["gc0", "gc1"]),
             files: 400,
             files_by_lost_disks: [(1, 350), (2, 50)].into(),
+            files_unpublished: 3,
             scrub_age_ms: None,
             work: vec![repair, collect],
         };
@@ -222,6 +247,8 @@ mod tests {
             "collectors: 1 of 2 run",
             "files with lost blocks: 400",
             "  50 on 2 lost disks",
+            "  3 are not published, so they wait until they are, or until they expire; \
+             `eggscli transient-files` lists them",
             "  `eggscli gc damaged` lists those that are in danger",
             "last complete scrub: never",
         ];

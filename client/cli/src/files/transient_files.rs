@@ -1,14 +1,13 @@
 //! The verb `eggscli transient-files`.
 
-use eggs_admin::ErrorContext as _;
 use eggs_admin::format::show_printable;
 use eggs_admin::format::size::show_size;
 use eggs_admin::format::table::TextTable;
 use eggs_admin::format::time::show_span;
 use eggs_admin::reports::rows::{ReportRow, TableReport};
+use eggs_admin::{ErrorContext as _, list_transient_files};
 use eggs_client::{Client, ClientError};
-use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{LIST_ENTRIES_MAX, ShardId};
+use eggs_proto::ShardId;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 
@@ -39,32 +38,17 @@ pub(super) async fn run(context: &VerbContext) -> VerbResult {
 }
 
 async fn scan_shard(client: &Client, shard: ShardId) -> Result<Vec<TransientRow>, ClientError> {
-    let (mut rows, mut after, limit) = (Vec::new(), None, LIST_ENTRIES_MAX);
-    loop {
-        let query = ShardQuery::VisitTransients { after, limit };
-        let ShardReply::Transients {
-            transients,
-            more,
-            now,
-        } = client.shard_query(shard, query).await?
-        else {
-            let what = format!("shard {shard}");
-            return Err(ClientError::Protocol { what });
-        };
-        after = transients.last().map(|last| (last.deadline, last.file));
-        rows.extend(transients.into_iter().map(|info| TransientRow {
-            inode: info.file.to_string(),
-            shard: info.file.shard(),
-            size: info.size,
-            ms_left: info.deadline.ms_since(now),
-            state: info.draft.as_ref().map_or("transient", |_| "draft"),
-            directory: info.draft.as_ref().map(|place| place.dir.to_string()),
-            note: info.draft.map_or(info.note, |place| place.name.to_string()),
-        }));
-        if !more || after.is_none() {
-            return Ok(rows);
-        }
-    }
+    let files = list_transient_files(client, shard).await?.into_iter();
+    let rows = files.map(|(info, ms_left)| TransientRow {
+        inode: info.file.to_string(),
+        shard,
+        size: info.size,
+        ms_left,
+        state: info.draft.as_ref().map_or("transient", |_| "draft"),
+        directory: info.draft.as_ref().map(|place| place.dir.to_string()),
+        note: info.draft.map_or(info.note, |place| place.name.to_string()),
+    });
+    Ok(rows.collect())
 }
 
 impl ReportRow for TransientRow {
