@@ -3,7 +3,9 @@
 A restart would hide a leak. So no fault ends a process of the first server or of the first client.
 """
 import contextlib
+import json
 import os
+import re
 import time
 
 from deployment import retry
@@ -35,13 +37,70 @@ def crash_host(site, dice):
     return host.name
 
 
-def drop_packets(host, condition, seconds):
+@contextlib.contextmanager
+def dropped_packets(host, condition, hooks=('input', 'output')):
     nft = 'nsenter', '-t', host.pid, '-n', 'nft'
-    for hook, side in ('input', 'iifname'), ('output', 'oifname'):
+    for hook in hooks:
+        side = 'iifname' if hook == 'input' else 'oifname'
         run(*nft, f'table inet fault {{ chain {hook} {{ type filter hook {hook} priority 0; {side} eth0 {condition} drop; }}; }}')
-    time.sleep(seconds)
-    run(*nft, 'delete table inet fault')
+    try:
+        yield
+    finally:
+        run(*nft, 'delete table inet fault')
+
+
+def drop_packets(host, condition, seconds):
+    with dropped_packets(host, condition):
+        time.sleep(seconds)
     return host.name
+
+
+def wait_until_named(site, code, culprit):
+    """The culprit has to come before any other address or process in the finding."""
+    def check():
+        findings = json.loads(site.operate('eggscli status --json || true'))['health']['findings']
+        named = [re.search(r'10\.0\.0\.\d+|(?<=of )blocks\d', it['what']) for it in findings if it['code'] == code]
+        assert named and named[0][0] == culprit, f'health does not name {culprit} under {code}: {findings}'
+    retry(check, seconds=180)
+
+
+def slow_down_link(site, dice):
+    host = dice.choice(site.servers[3:])
+    ends = ((), f'to-{host.name}'), (('nsenter', '-t', host.pid, '-n'), 'eth0')
+    for inside, device in ends:
+        run(*inside, 'tc', 'qdisc', 'add', 'dev', device, *'root tbf rate 10mbit burst 128k latency 50ms'.split())
+    try:
+        wait_until_named(site, 'LINK_SLOW', host.address)
+    finally:
+        for inside, device in ends:
+            run(*inside, 'tc', 'qdisc', 'del', 'dev', device, 'root')
+    return host.name
+
+
+def cut_one_direction(site, dice):
+    """The packets of a client do not reach a server with metadata."""
+    host, client = dice.choice(site.servers[1:3]), dice.choice(site.clients)
+    with dropped_packets(host, f'ip saddr {client.address}', ['input']):
+        wait_until_named(site, 'PATH_CUT', host.address)
+    return f'{client.name} to {host.name}'
+
+
+def lose_large_packets(site, dice):
+    host = dice.choice(site.servers[1:])
+    with dropped_packets(host, 'meta length > 1400', ['input']):
+        wait_until_named(site, 'PATH_LOSES_LARGE_PACKETS', host.address)
+    return host.name
+
+
+def freeze_disk(site, dice):
+    host = dice.choice(site.servers)
+    disk = dice.choice(site.list_disks(host))
+    run('fsfreeze', '--freeze', disk)
+    try:
+        wait_until_named(site, 'DISK_STALLS', f'blocks{site.servers.index(host)}')
+    finally:
+        run('fsfreeze', '--unfreeze', disk)
+    return f'{disk.name} of {host.name}'
 
 
 def cut_off_host(site, dice):
@@ -82,4 +141,5 @@ def replace_authority(site, _dice):
     return 'all certificates'
 
 
-NEMESES = kill_process, pause_process, crash_host, cut_off_host, lose_packets, flip_bits, restart_servers, restart_mount, replace_authority
+NEMESES = (kill_process, pause_process, crash_host, cut_off_host, lose_packets, slow_down_link, cut_one_direction, lose_large_packets,
+           freeze_disk, flip_bits, restart_servers, restart_mount, replace_authority)

@@ -20,6 +20,8 @@ from report import write_report
 
 SAMPLE_SECONDS = 20
 CALM_SECONDS = 30
+# A call may meet one fault: it has to notice that, find another way, and do its work.
+CALL_SECONDS_MAX = 30
 # Blocks of unfinished writes stay for ten minutes, and their capabilities for five more.
 EMPTYING_SECONDS_MAX = 25 * 60
 # Otherwise glibc keeps the memory of a workload's own copies of large files, which would count as that of our library.
@@ -41,6 +43,8 @@ class Worker:
             self.expected = line.get('expected')
             if 'seconds' in line:
                 self.timeline.add(LATENCY, self.name, line['seconds'] * 1000)
+                if line['seconds'] > CALL_SECONDS_MAX:
+                    line.setdefault('failure', f'a call took {line["seconds"]:.0f} s')
             if failure := line.get('failure'):
                 self.failures.append(f'minute {self.timeline.now():.1f}, {self.name}: {failure}')
                 told(self.failures[-1])
@@ -128,8 +132,8 @@ class SoakRun:
         ended = threading.Event()
         sampling = ThreadPoolExecutor().submit(self.sample_until, ended)
         try:
-            self.judge('the cluster becomes healthy after each fault', self.cause_faults, out)
-            self.judge('no call fails or returns wrong data', lambda: [it for worker in self.workers for it in worker.finish()])
+            self.judge('health names each culprit, and is ok after each fault', self.cause_faults, out)
+            self.judge(f'no call fails, returns wrong data or takes over {CALL_SECONDS_MAX} s', lambda: [it for worker in self.workers for it in worker.finish()])
             self.judge('another host finds each acknowledged write', self.compare_tree, self.site.servers[0], '/data/soak')
             self.judge('fsck is clean, and the replicas agree', self.check_metadata)
             self.judge('the mirror restores each acknowledged write', self.check_mirror)

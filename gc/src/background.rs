@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use eggs_client::{Client, ClientError};
 use eggs_proto::damage::{DataEvent, EXAMPLES_MAX};
 use eggs_proto::registry::ListDamageReporters;
+use eggs_proto::trouble::Trouble;
 use eggs_proto::{NodeId, ShardId};
 use futures::FutureExt as _;
 use futures::future::join_all;
@@ -59,6 +60,12 @@ pub(crate) async fn repair_loop(
         }
 
         let pause = stats.next_pause(interval, began - ended);
+        let cluster = client.cluster();
+        cluster.forget_troubles(|it| matches!(it, Trouble::RepairWaits(_)));
+        if let Some(wait) = stats.wait.filter(|_| stats.blocks == 0) {
+            // It lasts until the next pass has ended.
+            cluster.note_trouble(Trouble::RepairWaits(wait), 2 * (pause + began.elapsed()));
+        }
         ended = Instant::now();
         (stats.failure, async move {
             sleep(pause.min(interval)).await;

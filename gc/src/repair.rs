@@ -16,11 +16,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use eggs_client::ClientError;
+use eggs_proto::trouble::RepairWait;
 use eggs_proto::{DiskId, Extent, InodeId, LIST_ENTRIES_MAX, Refusal, ShardId};
 use futures::{StreamExt, stream};
 use tokio::sync::mpsc;
 
-use crate::planning::{LostDisks, ShardAssignment, next_batch};
+use crate::planning::{
+    LostDisks, ShardAssignment, are_too_many_silent, explain_no_room, next_batch,
+};
 use crate::quiet::QuietAnswers;
 use crate::repair_limits::RepairSlots;
 use crate::repairer::RepairCluster;
@@ -63,6 +66,9 @@ pub async fn run_pass(
             repairer.map()
         }
     };
+    if are_too_many_silent(&map, grace) {
+        stats.wait = Some(RepairWait::TooManySilent);
+    }
     let pass = RepairPass {
         repairer,
         lost: LostDisks::from_map(&map, grace),
@@ -393,8 +399,9 @@ pub(crate) async fn repair_blocks(
 ) {
     let indexes = next_batch(&repairer.map(), extent, lost);
     let count = |indexes: &[u8]| indexes.len() as u64;
+    let no_room = || explain_no_room(&repairer.map(), extent, lost);
     if indexes.is_empty() {
-        stats.waiting += count(lost);
+        stats.record_wait(count(lost), no_room());
         return;
     }
     match repairer.repair_extent(file, extent, &indexes).await {
@@ -406,11 +413,13 @@ pub(crate) async fn repair_blocks(
         Err(ClientError::Refused(refusal)) => match refusal {
             // The file was deleted or changed, or another collector repaired it.
             Refusal::Changed | Refusal::NotFound => {}
-            Refusal::NoSpace { .. } => stats.waiting += count(lost),
+            Refusal::NoSpace { .. } => stats.record_wait(count(lost), no_room()),
             other => stats.record_failure(other),
         },
         Err(_) if is_outdated(repairer, file, extent).await => {}
-        Err(ClientError::TooFewBlocks { .. }) => stats.waiting += count(lost),
+        Err(ClientError::TooFewBlocks { .. }) => {
+            stats.record_wait(count(lost), RepairWait::NoSources)
+        }
         Err(error @ ClientError::Damaged { .. }) => {
             stats.beyond += 1;
             stats.record_failure(error);

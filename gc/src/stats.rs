@@ -3,6 +3,8 @@
 use std::ops::AddAssign;
 use std::time::Duration;
 
+use eggs_proto::trouble::RepairWait;
+
 /// Statistics of a pass or a part of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PassStats {
@@ -70,6 +72,8 @@ pub struct RepairStats {
     pub bytes: u64,
     /// Blocks that wait for space, or for unreachable blocks of their extent.
     pub waiting: u64,
+    /// Why they wait, or why the pass has held back.
+    pub wait: Option<RepairWait>,
     /// Extents with too few blocks left.
     pub beyond: u64,
     /// Whether the pass ended early.
@@ -83,6 +87,11 @@ impl RepairStats {
     pub(crate) fn record_failure(&mut self, failure: impl ToString) {
         self.failures += 1;
         self.failure.get_or_insert_with(|| failure.to_string());
+    }
+
+    pub(crate) fn record_wait(&mut self, blocks: u64, why: RepairWait) {
+        self.waiting += blocks;
+        self.wait.get_or_insert(why);
     }
 
     /// The pause after the pass. While all lost blocks wait for space or other blocks, it is twice
@@ -104,6 +113,7 @@ impl AddAssign for RepairStats {
         self.blocks += other.blocks;
         self.bytes += other.bytes;
         self.waiting += other.waiting;
+        self.wait = self.wait.or(other.wait);
         self.beyond += other.beyond;
         self.unfinished |= other.unfinished;
         self.failures += other.failures;

@@ -22,6 +22,7 @@
 #define IDLE_MAX 1024
 #define WORKERS_MAX 128
 #define CONNECT_MS 3000
+#define PROGRESS_MS 250 /* between two looks at a block that is being sent */
 /*
  * A key of AES-GCM is good for 2^24 records (RFC 8446, 5.5). The module does not update keys: it
  * ends a connection long before.
@@ -58,20 +59,30 @@ static int limit_wait(struct socket *socket, unsigned long deadline)
 	return 0;
 }
 
-static int send_payload(struct eggs_connection *connection, const struct eggs_payload *payload,
-			unsigned long deadline)
+/* Bytes of a block have moved, so the call gets its whole time again. */
+static void note_progress(struct eggs_call *call)
 {
+	WRITE_ONCE(call->deadline, jiffies + call->timeout);
+}
+
+static int send_payload(struct eggs_connection *connection, struct eggs_call *call)
+{
+	const struct eggs_payload *payload = call->payload;
 	struct msghdr message = { .msg_flags = MSG_NOSIGNAL };
 	int sent;
 
 	iov_iter_bvec(&message.msg_iter, WRITE, payload->pages, payload->count,
 		      (size_t)payload->count * EGGS_PAGE_BYTES);
 	while (msg_data_left(&message)) {
-		sent = limit_wait(connection->socket, deadline);
-		if (!sent)
-			sent = sock_sendmsg(connection->socket, &message);
-		if (sent < 0)
-			return sent == -EAGAIN ? -ETIMEDOUT : sent;
+		if (time_after_eq(jiffies, call->deadline))
+			return -ETIMEDOUT;
+		/* A write tells its progress only when it returns. */
+		connection->socket->sk->sk_sndtimeo = msecs_to_jiffies(PROGRESS_MS);
+		sent = sock_sendmsg(connection->socket, &message);
+		if (sent > 0)
+			note_progress(call);
+		else if (sent != -EAGAIN)
+			return sent ?: -ECONNRESET;
 	}
 	return 0;
 }
@@ -99,17 +110,21 @@ static int send_frame(struct eggs_connection *connection, const struct eggs_head
 }
 
 /*
+ * Fills @message. If it is the payload of a call, @moving is that call, and NULL otherwise.
+ *
  * The kernel's TLS fails with -EIO at a record that is no data, such as close_notify or KeyUpdate.
  * The call then takes another connection.
  */
 static int receive(struct eggs_connection *connection, struct msghdr *message,
-		   unsigned long deadline)
+		   unsigned long deadline, struct eggs_call *moving)
 {
 	while (msg_data_left(message)) {
-		int got = limit_wait(connection->socket, deadline);
+		int got = limit_wait(connection->socket, moving ? moving->deadline : deadline);
 
 		if (!got)
-			got = sock_recvmsg(connection->socket, message, MSG_WAITALL);
+			got = sock_recvmsg(connection->socket, message, moving ? 0 : MSG_WAITALL);
+		if (got > 0 && moving)
+			note_progress(moving);
 		if (got == 0)
 			return -ECONNRESET;
 		if (got == -EAGAIN)
@@ -127,7 +142,7 @@ static int receive_bytes(struct eggs_connection *connection, void *to, size_t le
 	struct msghdr message = {};
 
 	iov_iter_kvec(&message.msg_iter, READ, &part, 1, len);
-	return receive(connection, &message, deadline);
+	return receive(connection, &message, deadline, NULL);
 }
 
 static int receive_header(struct eggs_connection *connection, u16 kind, u64 request,
@@ -272,7 +287,7 @@ static int exchange(struct eggs_call *call, struct eggs_connection *connection)
 
 	err = send_frame(connection, &header, call->question, call->deadline);
 	if (!err && call->payload)
-		err = send_payload(connection, call->payload, call->deadline);
+		err = send_payload(connection, call);
 	if (!err)
 		err = receive_header(connection, call->target.kind, connection->requests, &header,
 				     call->deadline);
@@ -290,7 +305,7 @@ static int exchange(struct eggs_call *call, struct eggs_connection *connection)
 		return err;
 	iov_iter_bvec(&message.msg_iter, READ, call->pages, call->page_count, payload);
 	mutex_lock(&call->receiving);
-	err = READ_ONCE(call->given_up) ? -ECANCELED : receive(connection, &message, call->deadline);
+	err = READ_ONCE(call->given_up) ? -ECANCELED : receive(connection, &message, 0, call);
 	mutex_unlock(&call->receiving);
 	call->has_pages = !err;
 	return err;
@@ -485,7 +500,8 @@ struct eggs_call *eggs_call_start(struct eggs_transport *transport,
 	call->transport = transport;
 	call->address = *address;
 	call->target = target_of(address, message);
-	call->deadline = jiffies + msecs_to_jiffies(timeout_ms);
+	call->timeout = msecs_to_jiffies(timeout_ms);
+	call->deadline = jiffies + call->timeout;
 	call->began = ktime_get();
 	call->question_len = len;
 	text = put_origin(call->question);
@@ -514,6 +530,25 @@ int eggs_call_wait(struct eggs_call *call, unsigned int timeout_ms)
 	if (left < 0)
 		return -EINTR;
 	return left ? call->error : -ETIMEDOUT;
+}
+
+int eggs_call_wait_while_moving(struct eggs_call *call)
+{
+	long left = READ_ONCE(call->deadline) - jiffies;
+	int err;
+
+	do {
+		err = eggs_call_wait(call, left > 0 ? jiffies_to_msecs(left) : 0);
+		left = READ_ONCE(call->deadline) - jiffies;
+	} while (err == -ETIMEDOUT && left > 0 && !completion_done(&call->done));
+	return err == -ETIMEDOUT && completion_done(&call->done) ? call->error : err;
+}
+
+bool eggs_call_moved_within(const struct eggs_call *call, unsigned int ms)
+{
+	unsigned long moved = READ_ONCE(call->deadline) - call->timeout;
+
+	return time_before(jiffies, moved + msecs_to_jiffies(ms));
 }
 
 void eggs_call_end(struct eggs_call *call)

@@ -89,7 +89,8 @@ struct eggs_call {
 
 	struct sockaddr_storage address;
 	struct eggs_target target;
-	unsigned long deadline;
+	unsigned long timeout; /* in jiffies */
+	unsigned long deadline; /* @timeout after the last progress of its block */
 	ktime_t began;
 
 	/* Valid once the call is done. */
@@ -134,6 +135,10 @@ struct eggs_call *eggs_call_start(struct eggs_transport *transport,
 				  const struct eggs_message *message, unsigned int timeout_ms);
 /* Waits until it is answered, or for some time: 0, or a negative errno. */
 int eggs_call_wait(struct eggs_call *call, unsigned int timeout_ms);
+/* The same, until its time-out has passed without progress. */
+int eggs_call_wait_while_moving(struct eggs_call *call);
+/* Whether it began, or bytes of its block moved, in the last @ms. */
+bool eggs_call_moved_within(const struct eggs_call *call, unsigned int ms);
 /* Ends it, whether it is answered or not. The targets do not change afterwards. */
 void eggs_call_end(struct eggs_call *call);
 

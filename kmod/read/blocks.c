@@ -202,15 +202,13 @@ static int compare_sums(const struct eggs_block *block, const struct piece *piec
 static int finish(struct part *part, u8 index, struct piece *piece)
 {
 	const struct eggs_block *block = &part->extent->blocks[index];
-	long left;
 	int err;
 
 	if (piece->is_good)
 		return 0;
 	if (!piece->call)
 		return -EIO;
-	left = piece->call->deadline - jiffies;
-	err = eggs_call_wait(piece->call, left > 0 ? jiffies_to_msecs(left) : 0);
+	err = eggs_call_wait_while_moving(piece->call);
 	if (!err) {
 		err = compare_sums(block, piece);
 		if (err)

@@ -365,7 +365,10 @@ static int retry(struct store *store, u8 index, int why)
 	return err;
 }
 
-/* Waits for all blocks, but not for a few that take much longer than the others. */
+/*
+ * Waits for all blocks, but not for a few that take much longer than the others. Until enough are
+ * stored, the time does not count while bytes move.
+ */
 static int await_all(struct store *store, int *results)
 {
 	unsigned long began = jiffies;
@@ -382,6 +385,9 @@ static int await_all(struct store *store, int *results)
 			if (results[i] == -EINTR)
 				return -EINTR;
 			pending += results[i] == -EAGAIN;
+			if (results[i] == -EAGAIN && !is_ahead &&
+			    eggs_call_moved_within(store->shipments[i].call, LEAD_MS))
+				end = jiffies + msecs_to_jiffies(timeout_ms(store));
 		}
 		if (!is_ahead && stored(store) >= needed(store)) {
 			is_ahead = true;

@@ -107,6 +107,7 @@ NEMESES_PASSING := none,kill,pause,hunt,roll,rot,partition,flaky,clock,full,slow
 NEMESES_OF_REPLICAS := replace,members,lost,behind,reset,copies,survivor
 NEMESES_OF_FILES := none,kill,rot,still,domains,filled,ruin
 NEMESES_OF_VERSIONS := drain,restore
+NEMESES_OF_SITES := slowlink,oneway,mtu,freeze
 COMMA := ,
 # draw LIST: one of its entries other than `none`, chosen by the seed.
 draw = $(shell echo $(patsubst none$(COMMA)%,%,$(1)) | awk -F, '{ print $$($(SEED) % NF + 1) }')
@@ -124,6 +125,7 @@ chaos-faults: tools ## the part of `make chaos` with passing faults of processes
 	$(call require,$(IS_ROOT),root to lose packets; `eggstests run` starts the other nemeses)
 	@scripts/deps.sh cluster-test
 	$(CHAOS) --workload all --nemesis packets
+	$(CHAOS) --workload files --nemesis $(NEMESES_OF_SITES)
 	$(CHAOS) --workload registers --workers 10 --nemesis depose
 	$(CHAOS) --workload all --nemesis $(NEMESES_PASSING)
 

@@ -7,7 +7,10 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use eggs_block_store::Disk;
 use eggs_cluster::{ClaimedDisks, location_of};
+use eggs_proto::DiskId;
+use eggs_proto::activity::DiskDevice;
 use eggs_proto::location::{DiskClaim, LocationId, LocationVerdict};
+use eggs_proto::registry::DiskRegistration;
 use parking_lot::Mutex;
 
 use crate::ServedDisks;
@@ -80,6 +83,10 @@ impl ClaimedDisks for ServedDisks {
                 was_refused: served.standing.is_copy(),
             })
             .collect()
+    }
+
+    fn describe_disks(&self) -> (Vec<DiskRegistration>, Vec<(DiskId, DiskDevice)>) {
+        (self.registrations(), self.devices())
     }
 
     fn note_verdict(&self, claim: &DiskClaim, verdict: &LocationVerdict) {

@@ -119,6 +119,14 @@ impl DiskThreads {
         self.0.state.lock().is_stuck(work as usize)
     }
 
+    /// Starts no further job. Returns true if none runs any more.
+    pub fn stop_jobs(&self) -> bool {
+        let mut state = self.0.state.lock();
+        state.stopping = true;
+        self.0.wake.notify_all();
+        state.running == [0; KINDS]
+    }
+
     /// Queues a job. Fails if the queue is full or the disk is stuck.
     pub fn submit_job(
         &self,
@@ -149,8 +157,7 @@ impl DiskThreads {
 impl Drop for DiskThreads {
     /// Running jobs finish; queued ones are dropped.
     fn drop(&mut self) {
-        self.0.state.lock().stopping = true;
-        self.0.wake.notify_all();
+        self.stop_jobs();
     }
 }
 

@@ -1,29 +1,29 @@
 //! The disks of this process, each with its threads and its latest report.
 
-use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use eggs_block_store::{Disk, DiskOptions, DiskUsage};
+use eggs_block_store::{Disk, DiskUsage};
+use eggs_proto::DiskId;
 use eggs_proto::activity::DiskDevice;
 use eggs_proto::registry::{DiskFigures, DiskLatencies, DiskRegistration};
-use eggs_proto::{DiskId, FailureDomainId};
 use parking_lot::Mutex;
 
-use crate::Args;
 use crate::damage_reports::DamageReports;
 use crate::devices::find_device;
 use crate::disk_claims::DiskStanding;
 use crate::disk_threads::{DiskThreads, WorkKind};
-use crate::known_disks::KnownDisks;
 use crate::latencies::LatencyWindow;
 
 /// Most jobs of one kind in the queue of a disk.
 const QUEUE_MAX: usize = 256;
-/// Age from which a report is withheld. The registry then sees the disk as silent.
+/// Age of a report, or of an unfinished probe, from which the report is withheld. The registry then
+/// sees the disk as silent.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(10);
+/// How long a stopping process waits for the last jobs of its disks.
+const RELEASE_WAIT: Duration = Duration::from_secs(1);
 
 pub struct ServedDisk {
     pub disk: Disk,
@@ -36,105 +36,89 @@ pub struct ServedDisk {
     /// Id of the disk, as a metric label.
     pub(crate) name: &'static str,
     report: Mutex<Option<(Instant, DiskUsage)>>,
+    device: DiskDevice,
+    /// `None` between two probes.
+    probe_began: Mutex<Option<Instant>>,
 }
 
+/// One place for each disk of the command line. They fill in the order in which the disks open.
 #[derive(Clone)]
-pub struct ServedDisks {
-    disks: Arc<BTreeMap<DiskId, Arc<ServedDisk>>>,
-    left_out: u64,
-}
+pub struct ServedDisks(Arc<[OnceLock<Arc<ServedDisk>>]>);
 
 impl ServedDisks {
-    /// Opens the disks of the command line, and creates new ones. A known disk that fails to open
-    /// is left out, because it may be broken or not mounted. The others are served, and no new disk
-    /// takes its place.
-    pub fn open(args: &Args) -> anyhow::Result<Self> {
-        let mut known = KnownDisks::read(&args.dir)?;
-        let (mut disks, mut left_out) = (Vec::new(), 0);
-        for arg in &args.disks {
-            let options = DiskOptions {
-                class: arg.class,
-                domain: FailureDomainId(args.domain),
-                reserve_bytes: args.disk_reserve,
-                capacity_bytes_max: args.disk_capacity,
-                direct_bytes_min: args.direct_bytes_min,
-                packed_blocks_max: args.packed_blocks_max,
-            };
-            let path = args.dir.join(&arg.path);
-            let opened = match known.note_of(&path) {
-                Some(_) => Disk::open(&path, &options),
-                None => Disk::open_or_create(&path, &options),
-            };
-            match (opened, known.note_of(&path)) {
-                (Ok(disk), _) => {
-                    known.record_disk(&path, disk.id());
-                    disks.push(disk);
-                }
-                (Err(error), Some(note)) if error.is_disk_fault() => {
-                    left_out += 1;
-                    tracing::error!(%error, note = %note.display(), "a disk is left out: mount or fix it \
-                        and start eggsblocks again, or delete the file in `note` to initialize an empty disk there");
-                }
-                (Err(error), Some(_) | None) => return Err(error.into()),
-            }
-        }
-        if disks.is_empty() {
-            bail!("none of the disks can be opened: the log says why, and what to do");
-        }
-        let served = Self::new(disks)?;
-        Ok(Self { left_out, ..served })
+    pub fn new(disks: Vec<Disk>) -> anyhow::Result<Self> {
+        let served = Self::with_room(disks.len());
+        disks
+            .into_iter()
+            .try_for_each(|disk| served.add_disk(disk))?;
+        Ok(served)
     }
 
-    pub fn new(disks: Vec<Disk>) -> anyhow::Result<Self> {
-        let mut served = BTreeMap::new();
-        for disk in disks {
-            let usage = disk.usage().context("read the free space of a disk")?;
-            tracing::info!(disk_id = %disk.id(), path = %disk.path().display(),
-                class = %disk.class(), blocks = usage.blocks, used_bytes = usage.used_bytes,
-                available_bytes = usage.available_bytes, "disk opened");
-            let (disk_id, path) = (disk.id(), disk.path().to_owned());
-            let pool = DiskThreads::new(thread_name(&path), QUEUE_MAX);
-            let disk = ServedDisk {
-                standing: DiskStanding::new(&disk)?,
-                disk,
-                pool,
-                reads: Mutex::new(LatencyWindow::new(Instant::now())),
-                writes: Mutex::new(LatencyWindow::new(Instant::now())),
-                damage: DamageReports::default(),
-                // The leak is bounded: disks are few and served until the process ends.
-                name: disk_id.to_string().leak(),
-                report: Mutex::new(Some((Instant::now(), usage))),
-            };
-            if let Some(twin) = served.insert(disk_id, Arc::new(disk)) {
-                let twin = twin.disk.path().display();
-                bail!(
-                    "disks {twin} and {} have the same label: one is a copy of the other",
-                    path.display()
-                );
+    pub(crate) fn with_room(disks: usize) -> Self {
+        Self((0..disks).map(|_| OnceLock::new()).collect())
+    }
+
+    /// Serves a disk from now on. Blocks.
+    pub(crate) fn add_disk(&self, disk: Disk) -> anyhow::Result<()> {
+        let usage = disk.usage().context("read the free space of a disk")?;
+        tracing::info!(disk_id = %disk.id(), path = %disk.path().display(),
+            class = %disk.class(), blocks = usage.blocks, used_bytes = usage.used_bytes,
+            available_bytes = usage.available_bytes, "disk opened");
+        let served = Arc::new(ServedDisk {
+            standing: DiskStanding::new(&disk)?,
+            pool: DiskThreads::new(thread_name(disk.path()), QUEUE_MAX),
+            reads: Mutex::new(LatencyWindow::new(Instant::now())),
+            writes: Mutex::new(LatencyWindow::new(Instant::now())),
+            damage: DamageReports::default(),
+            // The leak is bounded: disks are few and served until the process ends.
+            name: disk.id().to_string().leak(),
+            device: find_device(disk.path()),
+            report: Mutex::new(Some((Instant::now(), usage))),
+            probe_began: Mutex::default(),
+            disk,
+        });
+        for place in &*self.0 {
+            let taken = place.get_or_init(|| served.clone());
+            if Arc::ptr_eq(taken, &served) {
+                break;
+            }
+            if taken.disk.id() == served.disk.id() {
+                let (twin, path) = (taken.disk.path().display(), served.disk.path().display());
+                bail!("disks {twin} and {path} have the same label: one is a copy of the other");
             }
         }
-        Ok(Self {
-            disks: Arc::new(served),
-            left_out: 0,
-        })
+        Ok(())
     }
 
     /// The disk with this id, unless it is a copy.
     pub(crate) fn get(&self, disk_id: DiskId) -> Option<&Arc<ServedDisk>> {
-        let served = self.disks.get(&disk_id);
+        let served = self.all().find(|served| served.disk.id() == disk_id);
         served.filter(|served| !served.standing.is_copy())
     }
 
-    /// Number of disks that could not be opened.
-    pub(crate) const fn left_out(&self) -> u64 {
-        self.left_out
+    /// Number of disks that are not open.
+    pub(crate) fn left_out(&self) -> usize {
+        self.0.len() - self.all().count()
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<ServedDisk>> {
-        self.disks.values()
+        self.0.iter().map_while(OnceLock::get)
     }
 
-    /// What the process registers when it starts.
+    /// Ends all work, and unlocks each disk whose work has ended. A thread that hangs on one disk
+    /// keeps the process from ending, but the next process can serve the others.
+    pub(crate) fn release_disks(&self) {
+        let until = Instant::now() + RELEASE_WAIT;
+        let mut busy = Vec::from_iter(self.all());
+        while !busy.is_empty() && Instant::now() < until {
+            for served in busy.extract_if(.., |served| served.pool.stop_jobs()) {
+                served.disk.unlock();
+            }
+            std::thread::sleep(RELEASE_WAIT / 1000);
+        }
+    }
+
+    /// What the process registers.
     pub fn registrations(&self) -> Vec<DiskRegistration> {
         let disks = self.all().map(|served| served.disk.label());
         disks
@@ -149,8 +133,9 @@ impl ServedDisks {
 
     /// The drives under the disks.
     pub fn devices(&self) -> Vec<(DiskId, DiskDevice)> {
-        let disks = self.all().map(|served| &served.disk);
-        let found = disks.map(|disk| (disk.id(), find_device(disk.path())));
+        let found = self
+            .all()
+            .map(|served| (served.disk.id(), served.device.clone()));
         found.collect()
     }
 
@@ -206,8 +191,22 @@ impl ServedDisk {
         }
     }
 
-    /// The latest report, unless it is too old.
+    /// Tests the disk with a write. Blocks.
+    pub(crate) fn probe_write(&self) {
+        *self.probe_began.lock() = Some(Instant::now());
+        self.disk.probe_write();
+        *self.probe_began.lock() = None;
+    }
+
+    /// The latest report, unless it is too old or writes hang.
     pub(crate) fn usage(&self) -> Option<DiskUsage> {
+        if self
+            .probe_began
+            .lock()
+            .is_some_and(|began| began.elapsed() >= REPORT_AGE_MAX)
+        {
+            return None;
+        }
         let report = self.report.lock();
         report
             .filter(|(looked, _)| looked.elapsed() < REPORT_AGE_MAX)

@@ -23,6 +23,7 @@ mod latencies;
 mod memory;
 mod memory_budget;
 mod metrics;
+mod open_disks;
 mod queued_request;
 mod read;
 mod reports;

@@ -8,13 +8,14 @@ use std::time::Duration;
 use anyhow::Context;
 use eggs_cluster::{
     AnnounceEnd, ClusterClient, Condition, HeartbeatExtra, Member, ProcessLocation,
-    announce_process, location_of,
+    announce_process, location_of, report_stalls,
 };
 use eggs_durable::replace_file;
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
 use eggs_proto::generation::GenerationRule;
 use eggs_proto::hello::WireProtection;
+use eggs_proto::trouble::Trouble;
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_rpc::{
     ActivityMeter, Client, ClientLimits, Credentials, GenerationGate, HostAddress, Server,
@@ -85,8 +86,8 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
         node,
         address: address.to_string(),
         groups: Vec::new(),
-        disks: disks.registrations(),
-        devices: disks.devices(),
+        disks: Vec::new(),
+        devices: Vec::new(),
         http: http_address,
         location: ProcessLocation {
             directory: location_of(&args.dir).context("stat the directory of --dir")?,
@@ -119,13 +120,19 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
         }
         condition
     };
-    let announcing = tokio::spawn(announce_process(registry, member, condition, stop.clone()));
-    tokio::spawn(run_upkeep(disks, table, stop.clone()));
+    let announcing = tokio::spawn(announce_process(
+        registry.clone(),
+        member,
+        condition,
+        stop.clone(),
+    ));
+    tokio::spawn(run_upkeep(disks.clone(), table, registry, stop.clone()));
     eggs_obs::notify_started();
     health.set_ready();
     tracing::info!(%address, "serving");
     let ended = exit_if_refused(announcing, stop.clone());
     let ((), ended) = tokio::join!(server.run(stop), ended);
+    disks.release_disks();
     ended
 }
 
@@ -143,10 +150,22 @@ async fn exit_if_refused(
     }
 }
 
-/// Updates reports, removes expired tombstones, and returns free memory after a burst of work.
-async fn run_upkeep(disks: ServedDisks, metrics: BlockMetrics, stop: CancellationToken) {
-    let (mut moved, mut kept) = (0, false);
+/// Starts the probes of each disk, updates reports, removes expired tombstones, and returns free
+/// memory after a burst of work.
+async fn run_upkeep(
+    disks: ServedDisks,
+    metrics: BlockMetrics,
+    registry: ClusterClient,
+    stop: CancellationToken,
+) {
+    let (mut moved, mut kept, mut probed) = (0, false, 0);
     for looks in 0u32.. {
+        for served in disks.all().skip(probed).cloned() {
+            let trouble = Trouble::DiskStalls(served.disk.id());
+            let probing = report_stalls(registry.clone(), trouble, move || served.probe_write());
+            tokio::spawn(stop.clone().run_until_cancelled_owned(probing));
+            probed += 1;
+        }
         disks.refresh_reports();
         let moved_now = metrics.written.get() + metrics.read.get();
         let idle = moved_now == moved;

@@ -46,7 +46,7 @@ pub struct Disk {
     pub(crate) temporary: AtomicU64,
     fenced: AtomicBool,
     /// Holds the lock while the disk is open.
-    _lock: File,
+    lock: File,
 }
 
 #[derive(Debug, Default)]
@@ -146,7 +146,7 @@ impl Disk {
             options,
             label,
             paths,
-            _lock: lock,
+            lock,
         };
         disk.load_packs()?;
         Ok(disk)
@@ -175,6 +175,23 @@ impl Disk {
     /// Returns true after a failed fsync or change. The disk then acknowledges no further writes.
     pub fn is_fenced(&self) -> bool {
         self.fenced.load(Ordering::Acquire)
+    }
+
+    /// Tests the disk with a small synced write, and fences it if it takes no changes any more.
+    pub fn probe_write(&self) {
+        if self.check_writable().is_ok()
+            && let Err(error) = eggs_durable::probe_write(&self.paths.tmp)
+            && prevents_changes(&error)
+            && self.refuse_if_missing().is_ok()
+        {
+            self.fence("write a probe", error);
+        }
+    }
+
+    /// Lets another process open the disk, although this one has not ended. The caller must have
+    /// stopped all work on it.
+    pub fn unlock(&self) {
+        let _ends_with_the_process = flock(&self.lock, FlockOperation::Unlock);
     }
 
     /// Merges expired tombstones into watermarks, and returns their number.

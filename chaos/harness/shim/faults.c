@@ -100,10 +100,12 @@ static int on_disk(int fd) {
 }
 
 static void dawdle(void) {
-    int64_t us = faults->delay_us;
-    if (us > 0) {
-        struct timespec pause = {us / 1000000, us % 1000000 * 1000};
+    /* In steps, so that a frozen disk thaws when the test ends the fault. */
+    for (int64_t waited = 0, left; (left = faults->delay_us - waited) > 0;) {
+        int64_t us = left < 200000 ? left : 200000;
+        struct timespec pause = {0, us * 1000};
         nanosleep(&pause, NULL);
+        waited += us;
     }
 }
 

@@ -9,14 +9,15 @@ use eggs_proto::{ClusterMap, QuotaRule, RequestId};
 use eggs_rpc::{ClientLimits, HostAddress};
 use futures::future::BoxFuture;
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
 
 use crate::cache::ReadCache;
 use crate::config::ClientConfig;
 use crate::error::ClientError;
+use crate::flow::LinkFlow;
 use crate::frozen_cache::FrozenCache;
 use crate::health::DiskHealth;
 use crate::leases::{ChangeQueue, DirectoryLeases};
+use crate::memory_pool::MemoryPool;
 use crate::namespace::{DirectoryPlacement, PolicyCache, StatisticsCache};
 use crate::path::PathStart;
 use crate::places::FilePlaces;
@@ -29,8 +30,8 @@ use crate::write::{BlockQueues, ChunkPool, InodePools, PreallocationPools};
 /// Create and use it within a tokio runtime. Background tasks run on the runtime of
 /// [`Client::connect`].
 ///
-/// Every call ends within [`ClientConfig::timeout`]. The crate documentation describes
-/// cancellation.
+/// Every call ends after [`ClientConfig::timeout`] without progress. The crate documentation
+/// describes cancellation.
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<Inner>,
@@ -49,10 +50,10 @@ pub(crate) struct Inner {
     pub(crate) statistics: StatisticsCache,
     pub(crate) inode_pools: InodePools,
     pub(crate) preallocation_pools: PreallocationPools,
-    /// Memory budget of all writers.
+    pub(crate) downloads: LinkFlow,
+    pub(crate) uploads: LinkFlow,
+    pub(crate) memory: MemoryPool,
     pub(crate) chunks: Arc<ChunkPool>,
-    /// Memory budget of all readers: one permit for each [`crate::read::PERMIT_BYTES`] read ahead.
-    pub(crate) readers: Arc<Semaphore>,
     pub(crate) buffers: BufferPool,
     pub(crate) runtime: Handle,
     pub(crate) leases: DirectoryLeases,
@@ -137,11 +138,11 @@ impl Client {
             statistics: StatisticsCache::default(),
             inode_pools: InodePools::default(),
             preallocation_pools: PreallocationPools::default(),
-            chunks: ChunkPool::new(config.writers_memory_bytes),
-            readers: Arc::new(Semaphore::new(
-                config.readers_memory_bytes / crate::read::PERMIT_BYTES as usize,
-            )),
-            buffers: BufferPool::default(),
+            downloads: LinkFlow::default(),
+            uploads: LinkFlow::default(),
+            memory: MemoryPool::new(config.memory_bytes),
+            chunks: ChunkPool::new(config.memory_bytes / 8),
+            buffers: BufferPool::new(config.memory_bytes / 8),
             runtime: Handle::current(),
             leases: DirectoryLeases::new(),
             frozen: FrozenCache::default(),

@@ -1,6 +1,6 @@
 //! Configuration of a client.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use eggs_rpc::{Credentials, CredentialsError, HostAddress, PeerRole};
@@ -17,18 +17,20 @@ pub struct ClientConfig {
     pub credentials: Credentials,
     /// Name of this program. It appears in the servers' logs.
     pub program: String,
-    /// Time-out of one call, retries included. Default: 30 seconds.
+    /// Time without progress after which a call fails, retries included. Default: 30 seconds.
     pub timeout: Duration,
     /// Time-out of [`Client::connect`](crate::Client::connect). Default: 5 seconds.
     pub connect_timeout: Duration,
     /// Which replicas serve metadata reads. Default: the leader.
     pub read_from: ReadFrom,
-    /// Memory limit of all writers together, in bytes, parity included. Default: 192 MiB.
+    /// Memory for the content that all readers and writers together buffer, in bytes. Default: an
+    /// eighth of the memory of the host or the cgroup, from 128 MiB to 4 GiB.
     ///
-    /// Each writer may use another 1 MiB of data, and its parity, beyond this limit.
-    pub writers_memory_bytes: usize,
-    /// How many bytes all readers together may read ahead. Default: 64 MiB.
-    pub readers_memory_bytes: usize,
+    /// Each writer may use another 256 KiB. Below 128 MiB, one extent may exceed the limit.
+    pub memory_bytes: u64,
+    /// Where writers keep unfinished extents when that memory is short. The files have no names.
+    /// Default: `EGGS_SPOOL_DIR`, or else `/var/tmp`.
+    pub spool_dir: PathBuf,
     /// Cache of file content on a local disk. Default: none.
     pub cache: Option<ReadCache>,
     /// The root at which paths begin, if the credentials are those of an identity with several
@@ -56,8 +58,8 @@ impl ClientConfig {
             timeout: Duration::from_secs(30),
             connect_timeout: Duration::from_secs(5),
             read_from: ReadFrom::default(),
-            writers_memory_bytes: 192 << 20,
-            readers_memory_bytes: 64 << 20,
+            memory_bytes: *crate::memory_pool::DEFAULT_BYTES,
+            spool_dir: std::env::var_os("EGGS_SPOOL_DIR").map_or("/var/tmp".into(), Into::into),
             cache: None,
             root: None,
             accepts_long_leases: false,

@@ -118,6 +118,9 @@ pub enum ClosedReason {
     /// The file has reached the maximum size of 2^60 bytes.
     #[error("it has reached the maximum size of 2^60 bytes")]
     TooLarge,
+    /// Bytes that waited in the spool directory cannot be read back.
+    #[error("its bytes in the spool directory cannot be read; check the disk of that directory")]
+    SpoolFailed,
 }
 
 impl ClientError {
@@ -156,6 +159,7 @@ impl ClientError {
             Self::TooManyLinks => ELOOP,
             Self::Closed(ClosedReason::Published | ClosedReason::Aborted) => errno::EROFS,
             Self::Closed(ClosedReason::TooLarge) => errno::EFBIG,
+            Self::Closed(ClosedReason::SpoolFailed) => errno::EIO,
         }
     }
 

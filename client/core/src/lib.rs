@@ -76,6 +76,7 @@
 //! # Time-outs and cancellation
 //!
 //! Every call ends within the time-out of its [`Client`], 30 seconds by default, retries included.
+//! The time begins anew whenever bytes of its blocks move, or of those that wait before them.
 //! [`Client::with_timeout`] returns a client with another time-out that shares everything else. A
 //! call is one `read_at`, one `write`, one page of a listing or one piece of a stream. Operations
 //! that make many such calls, like [`Client::undelete_tree`], say so.
@@ -117,11 +118,13 @@ mod config;
 pub mod credentials;
 mod cut;
 mod error;
+mod flow;
 mod frozen_cache;
 mod health;
 mod leases;
 pub mod maintenance;
 mod memory_cache;
+mod memory_pool;
 mod namespace;
 mod path;
 mod places;

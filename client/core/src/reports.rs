@@ -117,7 +117,13 @@ impl Inner {
         self.runtime.spawn(async move {
             let _held = permit;
             let told = inner
-                .call_block(disk_id, &request, Bytes::new(), TIMEOUT)
+                .call_block(
+                    disk_id,
+                    &request,
+                    Bytes::new(),
+                    TIMEOUT,
+                    &Default::default(),
+                )
                 .await;
             if let Err(error) = told {
                 tracing::debug!(%disk_id, %block, %error, "cannot report a damaged block");

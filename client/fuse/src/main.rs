@@ -14,7 +14,7 @@ use eggs_fuse::mount::{Mount, MountPlan, has_supervisor, mount};
 use eggs_fuse::{FileSystem, Inheritance, Ledger, MountSettings};
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
-use eggs_proto::units::parse_size;
+use eggs_proto::units::{parse_size, parse_within};
 use fuser::SessionACL;
 use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -79,8 +79,12 @@ struct Arguments {
     /// Maximum size of the cache, 16M to 16T [default: what DIR had before, or 10G]
     #[arg(long, value_name = "SIZE",  value_parser = parse_size)]
     cache_size: Option<u64>,
-    /// Local directory that buffers random writes to large files, and keeps bytes that the cluster
-    /// has refused
+    /// Memory for the content that is read ahead or not stored yet, at least 128M [default: an
+    /// eighth of the memory of the host or cgroup, up to 4G]
+    #[arg(long, env = "EGGS_MEMORY", value_name = "SIZE", value_parser = parse_within(parse_size, "128M"..="1T"))]
+    memory: Option<u64>,
+    /// Local directory that buffers random writes to large files and what exceeds --memory. It also
+    /// keeps bytes that the cluster has refused
     #[arg(long, env = "EGGS_SPOOL_DIR", default_value = "/var/tmp")]
     spool_dir: PathBuf,
     /// Address for /metrics and /health
@@ -247,6 +251,8 @@ fn client_config(arguments: &Arguments, cache: Option<ReadCache>) -> anyhow::Res
     config.accepts_long_leases = true;
     config.read_from = arguments.read_from;
     config.cache = cache;
+    config.memory_bytes = arguments.memory.unwrap_or(config.memory_bytes);
+    config.spool_dir.clone_from(&arguments.spool_dir);
     config.root.clone_from(&arguments.root);
     Ok(config)
 }

@@ -32,7 +32,14 @@ impl Session {
         py: Python<'_>,
         registry: &str,
         secret_file: Option<PathBuf>,
-        timeout: f64, cache: Option<PathBuf>, cache_size: Option<u64>) -> PyResult<Self> {
+        timeout: f64,
+        cache: Option<PathBuf>,
+        cache_size: Option<u64>,
+        memory: Option<u64>,
+    ) -> PyResult<Self> {
+        if memory.is_some_and(|bytes| bytes < 128 << 20) {
+            return Err(PyValueError::new_err("memory: give at least 128 MiB, in bytes"));
+        }
         let timeout = Duration::try_from_secs_f64(timeout)
             .map_err(|error| PyValueError::new_err(format!("timeout: {error}")))?;
         let connected = py.detach(|| {
@@ -43,6 +50,7 @@ let credentials = read_credentials(&addresses, secret_file)?;
             config.timeout = timeout; config.cache = cache.map(|dir| ReadCache::open(&dir, cache_size)).transpose().map_err(|error| match &error {
 CacheError::Size(_) => PyValueError::new_err(error.to_string()),
 CacheError::Io(_, cause) => std::io::Error::new(cause.kind(), error.to_string()).into(), })?;
+            config.memory_bytes = memory.unwrap_or(config.memory_bytes);
             config.connect_timeout = config.connect_timeout.min(timeout);
             Ok::<_, PyErr>(BlockingClient::connect_interruptible(
                 config,

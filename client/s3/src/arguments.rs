@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::Parser;
 use eggs_client::{Client, ClientConfig, HostAddress, ReadFrom};
-use eggs_proto::units::{parse_duration, parse_within};
+use eggs_proto::units::{parse_duration, parse_size, parse_within};
 
 /// Serve a directory of EggsFS through the S3 API.
 #[derive(Parser)]
@@ -57,6 +57,10 @@ pub struct Arguments {
     /// current data
     #[arg(long, default_value_t = ReadFrom::Leader)]
     pub read_from: ReadFrom,
+    /// Memory for the content that is read ahead or not stored yet, at least 128M [default: an
+    /// eighth of the memory of the host or cgroup, up to 4G]
+    #[arg(long, env = "EGGS_MEMORY", value_name = "SIZE", value_parser = parse_within(parse_size, "128M"..="1T"))]
+    pub memory: Option<u64>,
     /// Address for /metrics and /health
     #[arg(long, value_parser = HostAddress::parse_own)]
     pub http: Option<SocketAddr>,
@@ -74,6 +78,7 @@ impl Arguments {
         let secret = self.secret_file.as_deref();
         let mut config = ClientConfig::from_secret_file(self.registry.clone(), secret, "eggss3")?;
         config.read_from = self.read_from;
+        config.memory_bytes = self.memory.unwrap_or(config.memory_bytes);
         let client = Client::connect(config).await;
         let client = client.with_context(|| format!("cannot connect to the cluster at {first}"))?;
         Ok(client)

@@ -15,6 +15,7 @@ use crate::identities::IdentityList;
 use crate::map::{KeyFetching, MapCache};
 use crate::pacing::ClientPace;
 use crate::replica_health::ReplicaHealth;
+use crate::report::troubles::{ClusterPaths, OwnTroubles};
 use crate::routing::{self, LeaderCache};
 
 /// Asks the groups of one cluster. Clones share connections, the cluster map and known leaders.
@@ -42,6 +43,7 @@ pub(crate) struct ClientState {
     pub(crate) pace: OnceLock<ClientPace>,
     pub(crate) leaders: LeaderCache,
     pub(crate) replica_health: ReplicaHealth,
+    pub(crate) troubles: OwnTroubles,
     pub(crate) runtime: Handle,
     pub(crate) client: u64,
     sequence: AtomicU64,
@@ -61,7 +63,7 @@ impl ClusterClient {
     }
 
     fn from_parts(rpc: Client, registry: Vec<impl Into<HostAddress>>, keys: KeyFetching) -> Self {
-        Self {
+        let client = Self {
             state: Arc::new(ClientState {
                 rpc,
                 registry: registry.into_iter().map(Into::into).collect(),
@@ -74,11 +76,16 @@ impl ClusterClient {
                 pace: OnceLock::new(),
                 leaders: LeaderCache::new(),
                 replica_health: ReplicaHealth::default(),
+                troubles: OwnTroubles::default(),
                 runtime: Handle::current(),
                 client: rand::random(),
                 sequence: AtomicU64::new(0),
             }),
-        }
+        };
+        client
+            .rpc()
+            .observe_paths(ClusterPaths(Arc::downgrade(&client.state)));
+        client
     }
 
     /// The connections, for requests to single processes.

@@ -12,7 +12,9 @@
 //! Read `whole_file.rs` first.
 
 mod directory;
+mod probe;
 mod whole_file;
 
 pub use directory::{make_directory, sync_directory};
+pub use probe::probe_write;
 pub use whole_file::{WholeFile, ignore_missing, replace_file};

@@ -176,6 +176,15 @@ impl ReplicaHost {
         tasks.spawn(stop.clone().run_until_cancelled_owned(reporting));
         let watching = watch_store(self.directory.path.clone(), node.clone());
         tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
+        let dir = self.directory.path.clone();
+        // The stores report errors by themselves.
+        let probe = move || drop(eggs_durable::probe_write(&dir));
+        let probing = eggs_cluster::report_stalls(
+            cluster(),
+            eggs_proto::trouble::Trouble::MetadataDiskStalls,
+            probe,
+        );
+        tasks.spawn(stop.clone().run_until_cancelled_owned(probing));
         if !self.incarnation.places.is_empty() {
             tasks.spawn(self.clone().rebuild_replicas(stop.clone()));
         }

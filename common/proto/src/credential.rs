@@ -110,6 +110,7 @@ impl CertificateSubject {
             | MessageKind::Block
             | MessageKind::Registry
             | MessageKind::Authority
+            | MessageKind::Echo
             | MessageKind::Unknown => true,
         }
     }
@@ -123,7 +124,7 @@ impl CertificateSubject {
             MessageKind::Block => role == Blocks,
             MessageKind::Registry | MessageKind::Authority => role == Registry,
             MessageKind::Raft | MessageKind::Meta => [Registry, Shard, Cdc].contains(&role),
-            MessageKind::Hello | MessageKind::Unknown => true,
+            MessageKind::Hello | MessageKind::Echo | MessageKind::Unknown => true,
         })
     }
 

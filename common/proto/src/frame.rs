@@ -7,7 +7,7 @@
 //!      5    1  flags: bit 0 set in an answer; bits 1 and 2: [`TraceField`]
 //!      6    2  message number
 //!      8    8  request id, unique among the requests in flight of one connection
-//!     16    4  deadline, milliseconds from now; 0 in an answer
+//!     16    4  time-out, milliseconds after the frame has arrived; 0 in an answer
 //!     20    4  length of the body in bytes
 //!     24    4  length of the payload in bytes
 //!     28    4  low half of XXH64 (seed 0) over bytes 0..28
@@ -46,6 +46,9 @@ pub enum MessageKind {
     Meta = 20,
     /// [`crate::authority::AuthorityRequest`], answered by `CallResult<AuthorityReply>`.
     Authority = 21,
+    /// Any bytes, which the server sends back. It tests a path. Servers of 0.3.0 treat it as
+    /// unknown, which tests one direction.
+    Echo = 22,
     /// Between replicas of Raft groups; the body belongs to `common/raft`.
     Raft = 64,
     /// A number that this program does not know. The answer has number 0 and says
@@ -63,6 +66,7 @@ impl MessageKind {
             19 => Self::Registry,
             20 => Self::Meta,
             21 => Self::Authority,
+            22 => Self::Echo,
             64 => Self::Raft,
             _ => Self::Unknown,
         }

@@ -33,6 +33,15 @@ pub struct Hello {
     pub generation: Option<ToldGeneration>,
 }
 
+/// Follows [`Hello`] in its frame. Servers of 0.3.0 ignore it, and its clients do not send it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HelloWishes {
+    /// The client cannot reach this server, and asks the accepting end to pass all further bytes
+    /// on to it. That end agrees with [`WireProtection::Clear`]. The client then begins a new
+    /// handshake, so the relay can neither read nor change its requests.
+    pub relay_to: Option<std::net::SocketAddr>,
+}
+
 /// The answer of the accepting end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
@@ -52,7 +61,7 @@ pub enum WireProtection {
     /// In the TLS session.
     #[default]
     Encrypted,
-    /// Directly on the socket. Only a block server may choose this, and only for a client.
+    /// Directly on the socket. Only a relay may choose this, or a block server for a client.
     Clear,
 }
 

@@ -54,6 +54,7 @@ pub mod snapshot;
 mod time;
 mod tombstones;
 mod trace;
+pub mod trouble;
 pub mod units;
 pub mod upgrade;
 pub mod work;

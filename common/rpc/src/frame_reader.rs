@@ -2,6 +2,8 @@
 //! memory.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{Buf, Bytes, BytesMut};
 use eggs_proto::{BadHeader, HEADER_BYTES, Header, PAGE_BYTES};
@@ -33,6 +35,8 @@ pub(crate) struct FrameReader {
     buffer: Box<[u8]>,
     start: usize,
     end: usize,
+    /// Counts all bytes from the socket.
+    pub(crate) received: Arc<AtomicU64>,
 }
 
 impl FrameReader {
@@ -42,6 +46,7 @@ impl FrameReader {
             buffer: vec![0; BUFFER_BYTES].into_boxed_slice(),
             start: 0,
             end: 0,
+            received: Arc::default(),
         }
     }
 
@@ -110,6 +115,7 @@ impl FrameReader {
                 self.fill_buffer().await?
             } else {
                 let read = self.socket.read_parts(parts, missing).await?;
+                self.received.fetch_add(read as u64, Ordering::Relaxed);
                 missing -= read;
                 read
             };
@@ -164,6 +170,7 @@ impl FrameReader {
             (self.start, self.end) = (0, self.end - self.start);
         }
         let read = self.socket.read(&mut self.buffer[self.end..]).await?;
+        self.received.fetch_add(read as u64, Ordering::Relaxed);
         self.end += read;
         Ok(read)
     }

@@ -98,6 +98,12 @@ pub trait Handler: Send + Sync + 'static {
         RateLimits::default()
     }
 
+    /// Returns true if this server passes connections on to the process at this address, for
+    /// clients that cannot reach it. The default is false.
+    fn relays_to(&self, _address: SocketAddr) -> bool {
+        false
+    }
+
     /// Returns true if requests are short. The server then polls them on the reader task and spawns
     /// a task only for those that block.
     ///

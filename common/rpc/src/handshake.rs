@@ -4,10 +4,11 @@
 //! certificate.
 
 use std::io;
+use std::os::fd::{AsRawFd as _, RawFd};
 use std::sync::Arc;
 
 use eggs_proto::credential::CertificateClaims;
-use eggs_proto::hello::{Hello, PeerRole, ToldGeneration, Welcome, WireProtection};
+use eggs_proto::hello::{Hello, HelloWishes, PeerRole, ToldGeneration, Welcome, WireProtection};
 use eggs_proto::{
     AdmissionVerdict, BadHeader, Direction, HEADER_BYTES, Header, MessageKind, PROTOCOL_VERSION,
     PROTOCOL_VERSION_MIN, TraceField, encode,
@@ -110,6 +111,7 @@ impl TlsSession {
         stream: TcpStream,
         credentials: &Credentials,
         program: &str,
+        wishes: HelloWishes,
     ) -> Result<Self, HandshakeError> {
         let own = credentials.current();
         let mut session = Self::new(Box::pin(own.tls.connect(stream)).await?, &own)?;
@@ -126,8 +128,10 @@ impl TlsSession {
             program: sanitize_name(program),
             generation: gate.map(|gate| gate.own_generation(&own)),
         };
-        session.send_message(Direction::Request, &hello).await?;
-        let welcome: Welcome = session.receive_message(Direction::Answer).await?;
+        session
+            .send_message(Direction::Request, &(&hello, wishes))
+            .await?;
+        let (welcome, _): (Welcome, _) = session.receive_message(Direction::Answer).await?;
         if !(PROTOCOL_VERSION_MIN..=PROTOCOL_VERSION).contains(&welcome.version) {
             let (min, max) = (welcome.version, welcome.version);
             return Err(HandshakeError::Version { min, max });
@@ -147,8 +151,14 @@ impl TlsSession {
         }
         let may_be_clear = credentials.subject().peer_role() == PeerRole::Client
             && server.claims.subject.may_answer(MessageKind::Block);
-        if welcome.protection == WireProtection::Clear && !may_be_clear {
-            return Err(HandshakeError::Malformed);
+        match (welcome.protection, wishes.relay_to) {
+            (WireProtection::Clear, None) if !may_be_clear => {
+                return Err(HandshakeError::Malformed);
+            }
+            (WireProtection::Encrypted, Some(_)) => {
+                return Err(io::Error::other("the server is no relay").into());
+            }
+            (WireProtection::Clear, _) | (WireProtection::Encrypted, None) => {}
         }
         session.protection = welcome.protection;
         Ok(session)
@@ -158,10 +168,10 @@ impl TlsSession {
     pub(crate) async fn accept(
         stream: TcpStream,
         credentials: &Credentials,
-    ) -> Result<(Self, Hello), HandshakeError> {
+    ) -> Result<(Self, Hello, HelloWishes), HandshakeError> {
         let own = credentials.current();
         let mut session = Self::new(Box::pin(own.tls.accept(stream)).await?, &own)?;
-        let mut hello: Hello = session.receive_message(Direction::Request).await?;
+        let (mut hello, rest): (Hello, _) = session.receive_message(Direction::Request).await?;
         let (min, max) = (hello.version_min, hello.version_max);
         if !(min..=max).contains(&PROTOCOL_VERSION) {
             session
@@ -170,7 +180,11 @@ impl TlsSession {
             return Err(HandshakeError::Version { min, max });
         }
         hello.program = sanitize_name(&hello.program);
-        Ok((session, hello))
+        Ok((
+            session,
+            hello,
+            postcard::from_bytes(&rest).unwrap_or_default(),
+        ))
     }
 
     fn new(stream: EncryptedStream, own: &Arc<CertifiedKey>) -> Result<Self, HandshakeError> {
@@ -233,6 +247,15 @@ impl TlsSession {
         self.send_message(Direction::Answer, &welcome).await
     }
 
+    /// Leaves TLS, as both ends have agreed.
+    pub(crate) fn into_socket(self) -> io::Result<TcpStream> {
+        Ok(tls::leave_tls(*self.stream)?.0)
+    }
+
+    pub(crate) fn descriptor(&self) -> RawFd {
+        self.stream.get_ref().0.get_ref().as_raw_fd()
+    }
+
     pub(crate) fn split(self) -> io::Result<HandshakeConnection> {
         let (reader, writer) = match self.protection {
             WireProtection::Encrypted => transport::split_encrypted(*self.stream),
@@ -273,10 +296,11 @@ impl TlsSession {
         Ok(self.stream.flush().await?)
     }
 
+    /// Also returns the bytes behind the message, which a later version has appended.
     async fn receive_message<M: DeserializeOwned>(
         &mut self,
         direction: Direction,
-    ) -> Result<M, HandshakeError> {
+    ) -> Result<(M, Vec<u8>), HandshakeError> {
         let mut header = [0; HEADER_BYTES];
         self.stream.read_exact(&mut header).await?;
         let header = Header::decode(&header)?;
@@ -289,8 +313,9 @@ impl TlsSession {
         }
         let mut body = vec![0; header.body_bytes as usize];
         self.stream.read_exact(&mut body).await?;
-        // A later version may append fields.
-        postcard::from_bytes(&body).map_err(|_| HandshakeError::Malformed)
+        let (message, rest) =
+            postcard::take_from_bytes(&body).map_err(|_| HandshakeError::Malformed)?;
+        Ok((message, rest.to_vec()))
     }
 }
 
@@ -340,7 +365,7 @@ mod tests {
             session.receive_message::<Welcome>(Direction::Answer).await
         };
         let (welcome, accepted) = tokio::join!(connecting, TlsSession::accept(far, &server));
-        assert_eq!(welcome.unwrap().version, PROTOCOL_VERSION);
+        assert_eq!(welcome.unwrap().0.version, PROTOCOL_VERSION);
         assert!(matches!(
             accepted,
             Err(HandshakeError::Version { min: 200, max: 209 })

@@ -66,6 +66,7 @@ mod handler;
 mod handshake;
 mod host_address;
 mod https;
+mod least_rate;
 mod limits;
 mod low_water;
 mod payload;
@@ -82,7 +83,7 @@ mod transport;
 mod writer;
 
 pub use answer::{Answer, Bulk, PayloadSource};
-pub use client::{Client, MemoryNetwork, Target};
+pub use client::{CallProgress, Client, MemoryNetwork, PathObserver, ProbeResult, Target};
 pub use connection_table::{BusyGuard, ConnectionOwner, ConnectionPlace, ConnectionTable};
 pub use credentials::{
     BadCredential, CertifiedKey, Credentials, CredentialsError, ExistingFile, NewKey,

@@ -34,9 +34,9 @@ pub struct ServerLimits {
     pub unread_reply_bytes: usize,
     /// Time-out of a handshake, in milliseconds. Default: 5 seconds.
     pub handshake_ms: u64,
-    /// Time-out for receiving one frame, and for sending one batch of replies, in milliseconds.
-    /// Default: 1 minute.
-    pub frame_ms: u64,
+    /// The server drops a peer that moves less than 256 KiB of an unfinished frame in this time, in
+    /// milliseconds. Default: 30 seconds.
+    pub least_rate_ms: u64,
     /// Idle time after which the server closes a connection, in milliseconds. Default: 10 minutes.
     ///
     /// It may take up to twice this time.
@@ -66,7 +66,7 @@ impl Default for ServerLimits {
             payload_bytes_in_flight: 512 << 20,
             unread_reply_bytes: 64 << 20,
             handshake_ms: 5_000,
-            frame_ms: 60_000,
+            least_rate_ms: 30_000,
             idle_ms: 600_000,
             stop_ms: 5_000,
         }
@@ -80,9 +80,8 @@ pub struct ClientLimits {
     pub in_flight_per_connection: usize,
     /// Time-out of connecting, including the handshake, in milliseconds. Default: 3 seconds.
     pub connect_ms: u64,
-    /// Time-out for receiving one frame, and for sending one batch of requests, in milliseconds.
-    /// Default: 1 minute.
-    pub frame_ms: u64,
+    /// As [`ServerLimits::least_rate_ms`].
+    pub least_rate_ms: u64,
     /// The client replaces a connection after a time-out if the server has been silent for this
     /// long, in milliseconds. Default: 2 seconds.
     pub silence_ms: u64,
@@ -97,7 +96,7 @@ impl Default for ClientLimits {
         Self {
             in_flight_per_connection: 1024,
             connect_ms: 3_000,
-            frame_ms: 60_000,
+            least_rate_ms: 30_000,
             silence_ms: 2_000,
             idle_ms: 240_000,
         }

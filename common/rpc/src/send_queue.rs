@@ -7,12 +7,13 @@
 //! is limited.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_proto::{Direction, Header, MessageKind};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
-use tokio::time::Instant;
+use tokio_util::sync::DropGuard;
 
 use crate::Bulk;
 use crate::server::unread_replies::ReplyCharge;
@@ -22,23 +23,26 @@ use crate::trace_prefix::TracePrefix;
 /// batch.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// What a reply holds until it is written.
-pub(crate) struct ReplySlot {
-    pub(crate) _in_flight: OwnedSemaphorePermit,
-    pub(crate) _unread: Option<ReplyCharge>,
+/// What a frame holds until it is written.
+pub(crate) enum FrameHold {
+    Reply {
+        _in_flight: OwnedSemaphorePermit,
+        _unread: Option<ReplyCharge>,
+    },
+    /// Tells the caller that the socket has all of its request.
+    LargeRequest { _written: DropGuard },
 }
 
 pub(crate) struct OutFrame {
     pub(crate) direction: Direction,
     pub(crate) kind: MessageKind,
     pub(crate) request: u64,
-    /// The writer drops the frame after this time, because no caller waits for it.
-    pub(crate) deadline: Instant,
+    /// How long the caller of a request waits after the server has received it.
+    pub(crate) timeout: Duration,
     pub(crate) trace: TracePrefix,
     pub(crate) body: Bytes,
     pub(crate) payload: Bulk,
-    /// Released after the frame was written.
-    pub(crate) slot: Option<ReplySlot>,
+    pub(crate) hold: Option<FrameHold>,
 }
 
 impl OutFrame {
@@ -46,17 +50,17 @@ impl OutFrame {
         self.trace.len() + self.body.len() + self.payload.len()
     }
 
-    /// Returns the header as of `now`; `None` if the deadline has passed.
-    pub(crate) fn header(&self, now: Instant) -> Option<Header> {
-        let left = self.deadline.checked_duration_since(now)?;
+    pub(crate) fn header(&self) -> Header {
         let deadline_ms = match self.direction {
-            Direction::Request => u32::try_from(left.as_millis()).unwrap_or(u32::MAX).max(1),
+            Direction::Request => u32::try_from(self.timeout.as_millis())
+                .unwrap_or(u32::MAX)
+                .max(1),
             Direction::Answer => 0,
         };
         let length = |bytes: usize| {
             u32::try_from(bytes).expect("lengths are checked before a frame is queued")
         };
-        Some(Header {
+        Header {
             direction: self.direction,
             kind: self.kind,
             trace: self.trace.field(),
@@ -64,7 +68,7 @@ impl OutFrame {
             deadline_ms,
             body_bytes: length(self.trace.len() + self.body.len()),
             payload_bytes: length(self.payload.len()),
-        })
+        }
     }
 }
 

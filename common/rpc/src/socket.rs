@@ -37,6 +37,29 @@ pub(crate) fn open(address: SocketAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
+/// The packets of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PacketSize {
+    /// As large as the route allows.
+    Full,
+    /// So small that they pass each tunnel. The peer learns the limit when the connection opens.
+    Small,
+}
+
+/// With its headers, such a segment fits the 1,280 bytes that IPv6 demands of each link.
+const SMALL_SEGMENT_BYTES: u32 = 1200;
+
+/// Opens a connection with the options of [`configure`].
+pub(crate) async fn connect(address: SocketAddr, packets: PacketSize) -> io::Result<TcpStream> {
+    let socket = open(address)?;
+    if packets == PacketSize::Small {
+        SockRef::from(&socket).set_tcp_mss(SMALL_SEGMENT_BYTES)?;
+    }
+    let stream = socket.connect(address).await?;
+    configure(&stream)?;
+    Ok(stream)
+}
+
 /// Disables Nagle's algorithm and enables the detection of dead peers.
 pub(crate) fn configure(stream: &TcpStream) -> io::Result<()> {
     let socket = SockRef::from(stream);

@@ -2,14 +2,12 @@
 
 use std::io::{self, IoSlice};
 use std::os::fd::AsFd as _;
-use std::time::Duration;
 
 use bytes::{BufMut as _, BytesMut};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Interest, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::task::coop::consume_budget;
-use tokio::time::timeout;
 
 use crate::low_water::{self, LOW_WATER_MAX};
 use crate::tls::EncryptedStream;
@@ -124,11 +122,11 @@ impl WriteSide {
         }
     }
 
-    /// Sends what encryption still holds back, within `stall`.
-    pub(crate) async fn flush(&mut self, stall: Duration) -> io::Result<()> {
+    /// Sends what encryption still holds back.
+    pub(crate) async fn flush(&mut self) -> io::Result<()> {
         match self {
             Self::Plain(_) => Ok(()),
-            Self::Encrypted { stream, .. } => timeout(stall, stream.flush()).await?,
+            Self::Encrypted { stream, .. } => stream.flush().await,
         }
     }
 

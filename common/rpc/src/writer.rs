@@ -2,12 +2,13 @@
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use tokio::time::{Instant, timeout};
 
-use crate::send_queue::{OutFrame, ReplySlot, SendQueue};
+use crate::least_rate::at_least_rate;
+use crate::send_queue::{FrameHold, OutFrame, SendQueue};
 use crate::transport::WriteSide;
 use crate::{Bulk, PayloadSource};
 
@@ -16,26 +17,28 @@ const COPY_BYTES_MAX: usize = 2048;
 /// Maximum number of elements per vectored write.
 const SLICES_MAX: usize = 64;
 
-/// Sends frames until the queue closes, then shuts down the sending side of the socket.
+/// Sends frames until the queue closes, then shuts down the sending side of the socket. `period` is
+/// that of [`at_least_rate`].
 pub(crate) async fn write_frames(
     mut socket: WriteSide,
     queue: &SendQueue,
-    stall: Duration,
+    period: Duration,
 ) -> io::Result<()> {
-    let mut frames = Vec::new();
+    let (mut frames, sent) = (Vec::new(), AtomicU64::new(0));
     let mut batch = WriteBatch::default();
     while queue.take_batch(&mut frames).await {
-        let mut now = Instant::now();
-        for frame in frames.drain(..) {
-            if let Some(source) = batch.add_frame(frame, now) {
-                batch.send_all(&mut socket, stall).await?;
-                send_source(&mut socket, source, stall).await?;
-                now = Instant::now();
+        let sending = async {
+            for frame in frames.drain(..) {
+                if let Some(source) = batch.add_frame(frame) {
+                    batch.send_all(&mut socket, &sent).await?;
+                    send_source(&mut socket, source, &sent).await?;
+                }
             }
-        }
-        batch.send_all(&mut socket, stall).await?;
-        socket.flush(stall).await?;
-        batch.slots.clear();
+            batch.send_all(&mut socket, &sent).await?;
+            socket.flush().await
+        };
+        at_least_rate(period, &sent, sending).await?;
+        batch.holds.clear();
     }
     socket.shutdown().await
 }
@@ -44,13 +47,19 @@ pub(crate) async fn write_frames(
 async fn send_source(
     socket: &mut WriteSide,
     mut source: Box<dyn PayloadSource>,
-    stall: Duration,
+    sent: &AtomicU64,
 ) -> io::Result<()> {
     while source.remaining() > 0 {
-        if timeout(stall, socket.send_source(&mut *source)).await?? == 0 {
-            return Err(io::ErrorKind::WriteZero.into());
-        }
+        count_written(socket.send_source(&mut *source).await?, sent)?;
     }
+    Ok(())
+}
+
+fn count_written(written: usize, sent: &AtomicU64) -> io::Result<()> {
+    if written == 0 {
+        return Err(io::ErrorKind::WriteZero.into());
+    }
+    sent.fetch_add(written as u64, Ordering::Relaxed);
     Ok(())
 }
 
@@ -59,15 +68,15 @@ async fn send_source(
 struct WriteBatch {
     chunks: VecDeque<Bytes>,
     small: BytesMut,
-    /// Slots of the requests that these replies answer. Released after the batch was written.
-    slots: Vec<ReplySlot>,
+    /// Released after the batch was written.
+    holds: Vec<FrameHold>,
 }
 
 impl WriteBatch {
     /// Adds a frame. Returns its payload if that is not in memory.
-    fn add_frame(&mut self, frame: OutFrame, now: Instant) -> Option<Box<dyn PayloadSource>> {
-        let header = frame.header(now)?;
-        self.slots.extend(frame.slot);
+    fn add_frame(&mut self, frame: OutFrame) -> Option<Box<dyn PayloadSource>> {
+        let header = frame.header();
+        self.holds.extend(frame.hold);
         self.small.extend_from_slice(&header.encode());
         frame.trace.write_to(&mut self.small);
         self.add_part(&frame.body);
@@ -95,7 +104,7 @@ impl WriteBatch {
         }
     }
 
-    async fn send_all(&mut self, socket: &mut WriteSide, stall: Duration) -> io::Result<()> {
+    async fn send_all(&mut self, socket: &mut WriteSide, sent: &AtomicU64) -> io::Result<()> {
         self.seal_chunk();
         while !self.chunks.is_empty() {
             let mut slices = [IoSlice::new(&[]); SLICES_MAX];
@@ -104,10 +113,8 @@ impl WriteBatch {
                 *slice = IoSlice::new(chunk);
                 used += 1;
             }
-            let written = timeout(stall, socket.write_vectored(&slices[..used])).await??;
-            if written == 0 {
-                return Err(io::ErrorKind::WriteZero.into());
-            }
+            let written = socket.write_vectored(&slices[..used]).await?;
+            count_written(written, sent)?;
             self.advance(written);
         }
         Ok(())

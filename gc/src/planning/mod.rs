@@ -23,7 +23,10 @@ pub use expiries::{
     DirectoryExpiry, DirectorySearch, ExpiryFacts, ExpiryIndex, InheritanceVersion,
 };
 pub use progress::{ProgressHistory, WorkSample};
-pub use repair::{LostDisks, RepairTraffic, abandoned_disks, blocks_of, next_batch};
+pub use repair::{
+    LostDisks, RepairTraffic, abandoned_disks, are_too_many_silent, blocks_of, explain_no_room,
+    next_batch,
+};
 pub use reported::{RecentAttempts, ReportedExtent, ServerProbes};
 pub use schedule::{PassFacts, PassSchedule};
 pub use snapshot_schedule::{SchedulePlan, ScheduleStep, is_double, scheduled_name};

@@ -1,18 +1,19 @@
 //! Decides which blocks to repair, and whether other disks have space for them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use eggs_machine::bugs::{Bug, planted};
+use eggs_proto::trouble::RepairWait;
 use eggs_proto::{
     ClusterMap, DiskId, DiskInfo, DiskState, Extent, ExtentBlock, ExtentBody, FailureDomainId,
     REPAIR_BLOCKS_MAX, StorageClass,
 };
 
-/// Silent disks are abandoned only if they are at most one in this many. If more are silent, the
-/// registry is probably cut off. Repairing all their blocks would also overload the rest of the
-/// cluster.
-const SILENT_SHARE_MAX: usize = 3;
+/// Silent disks are abandoned only if they make up one failure domain, or at most one in this many.
+/// If more are silent, the registry is probably cut off. Repairing all their blocks would also
+/// overload the rest of the cluster.
+const SILENT_SHARE_MAX: f64 = 3.0;
 /// A decommissioned disk with a more recent report still answers.
 const ANSWERS_MS_MAX: u64 = 30_000;
 /// Most bytes of blocks in memory for one extent, unless a single block is larger.
@@ -21,18 +22,54 @@ const BATCH_BYTES_MAX: u64 = 64 << 20;
 /// Disks whose blocks have to be repaired elsewhere: decommissioned ones, and those silent for
 /// longer than `grace`.
 pub fn abandoned_disks(map: &ClusterMap, grace: Duration) -> BTreeSet<DiskId> {
-    let grace_ms = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
-    let is_silent = |info: &&DiskInfo| {
-        info.state == DiskState::Stale && map.time.ms_since(info.last_seen) >= grace_ms
-    };
     let gone = |info: &&DiskInfo| info.state == DiskState::Decommissioned;
-    let silent: BTreeSet<_> = disk_ids(map.disks.iter().filter(is_silent));
-    let in_service = map.disks.iter().filter(|info| !gone(info)).count();
     let mut abandoned = disk_ids(map.disks.iter().filter(gone));
-    if silent.len() * SILENT_SHARE_MAX <= in_service {
-        abandoned.extend(silent);
+    if !are_too_many_silent(map, grace) {
+        abandoned.extend(disk_ids(
+            map.disks.iter().filter(|info| is_silent(map, info, grace)),
+        ));
     }
     abandoned
+}
+
+fn is_silent(map: &ClusterMap, info: &DiskInfo, grace: Duration) -> bool {
+    let silence = Duration::from_millis(map.time.ms_since(info.last_seen));
+    info.state == DiskState::Stale && silence >= grace
+}
+
+/// Returns true if repair holds back. Each failure domain counts as one, whatever its size, and
+/// each of its silent disks as a part of that.
+pub fn are_too_many_silent(map: &ClusterMap, grace: Duration) -> bool {
+    let mut domains: BTreeMap<FailureDomainId, (u32, u32)> = BTreeMap::new();
+    for info in map
+        .disks
+        .iter()
+        .filter(|it| it.state != DiskState::Decommissioned)
+    {
+        let (silent, all) = domains.entry(info.domain).or_default();
+        (*silent, *all) = (*silent + u32::from(is_silent(map, info, grace)), *all + 1);
+    }
+    let silent: f64 = domains
+        .values()
+        .map(|(silent, all)| f64::from(*silent) / f64::from(*all))
+        .sum();
+    silent > (domains.len() as f64 / SILENT_SHARE_MAX).max(1.0)
+}
+
+/// Tells why [`next_batch`] is empty, or why the shard has found no disk.
+pub fn explain_no_room(map: &ClusterMap, extent: &Extent, lost: &[u8]) -> RepairWait {
+    let ExtentBody::Blocks { class, blocks, .. } = &extent.body else {
+        return RepairWait::NoSpace;
+    };
+    let kept = (0u8..)
+        .zip(blocks)
+        .filter(|(index, _)| !lost.contains(index));
+    let used =
+        BTreeSet::from_iter(kept.filter_map(|(_, block)| Some(map.disk(block.location())?.domain)));
+    match free_domains(map, *class, |_| 0).any(|domain| !used.contains(&domain)) {
+        true => RepairWait::NoSpace,
+        false => RepairWait::NoDomain,
+    }
 }
 
 fn disk_ids<'a>(infos: impl Iterator<Item = &'a DiskInfo>) -> BTreeSet<DiskId> {
@@ -258,6 +295,18 @@ mod tests {
                 info.last_seen = Time(map.time.0 - ms);
             }
         }
+    }
+
+    #[test]
+    fn one_host_is_given_up_however_large_it_is() {
+        let mut map = map_of(10);
+        for (info, domain) in map.disks.iter_mut().zip([1, 1, 1, 1, 1, 1, 1, 2, 3, 4]) {
+            info.domain = FailureDomainId(domain);
+        }
+        silence(&mut map, 1..=7, 1);
+        assert_eq!(abandoned_disks(&map, Duration::ZERO).len(), 7);
+        silence(&mut map, 8..=8, 1);
+        assert!(are_too_many_silent(&map, Duration::ZERO));
     }
 
     /// 2+2 on disks 1 to 4.

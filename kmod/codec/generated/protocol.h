@@ -96,6 +96,7 @@ enum {
 	wire_registry_request_is_report_scheduled_job = 54,
 	wire_registry_request_is_list_scheduled_jobs = 55,
 	wire_registry_request_is_get_load_sources = 56,
+	wire_registry_request_is_report_troubles = 57,
 };
 
 struct wire_registry_request {

@@ -107,6 +107,7 @@ impl<S: MessageService> RequestRouter<S> {
                 errors::encode_reply(&answer)
             }
             MessageKind::Hello
+            | MessageKind::Echo
             | MessageKind::Shard
             | MessageKind::Cdc
             | MessageKind::Block
@@ -128,6 +129,16 @@ impl<S: MessageService> Handler for RequestRouter<S> {
 
     fn limits_of(&self, identity: &ClientIdentity) -> RateLimits {
         self.service.cluster().limits_of(identity)
+    }
+
+    /// Only to the other processes of this role, so that no client reaches anything else.
+    fn relays_to(&self, address: std::net::SocketAddr) -> bool {
+        let role = self
+            .service
+            .cluster()
+            .node_at(address)
+            .map(|node| node.role());
+        role.is_some() && role == self.node.get().map(|node| node.id().role())
     }
 
     /// Short requests run on the connection's own task. Queries read memory, and other requests

@@ -40,6 +40,8 @@ nodes:
   tolerations: [{operator: Exists}]
   # For all eggsfuse processes of a node. A memory limit would let one volume kill the others.
   resources: {requests: {memory: 512Mi}}
+  # The memory of each volume for the content of files. "" is an eighth of the node's, up to 4G.
+  memory: 512M
   # A directory on a fast disk of each node. All its volumes share one read cache there.
   cache: {directory: "", size: 100G}
   # Further options of each eggsfuse, from docs/operate/configuration.md.

@@ -73,9 +73,6 @@ impl DashboardApi {
     /// Returns a dashboard. It connects to the cluster with the first request of a person.
     pub fn new(applied_token: TokenLookup, mut config: ClientConfig) -> Arc<Self> {
         config.timeout = TIMEOUT;
-        // The dashboard reads and writes no content.
-        config.writers_memory_bytes = 0;
-        config.readers_memory_bytes = 0;
         Arc::new(Self {
             applied_token,
             config,

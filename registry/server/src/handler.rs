@@ -150,6 +150,7 @@ impl RegistryHandler {
             }
             MessageKind::Meta
             | MessageKind::Hello
+            | MessageKind::Echo
             | MessageKind::Shard
             | MessageKind::Cdc
             | MessageKind::Block => Err(CallError::NotHosted),

@@ -30,6 +30,7 @@ mod map_replies;
 mod observer;
 mod operation;
 mod ops;
+mod path_probes;
 mod rate_allowances;
 mod remedies;
 mod replica;
@@ -37,6 +38,7 @@ mod run;
 mod samples;
 mod staleness;
 mod status;
+mod trouble_reports;
 mod view_cache;
 mod work_reports;
 

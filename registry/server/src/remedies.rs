@@ -89,6 +89,22 @@ impl ProcessManager {
                     &format!("journalctl --no-pager -n 50 -u {}", unit(*node)),
                 ) + &otherwise("read its standard error")
             }
+            (Remedy::LookAtHung(node), Self::EggsRun(dir))
+                if is_paused(Path::new(dir), node.place()) =>
+            {
+                self.command_for(&Remedy::StartProcess(*node), map)
+            }
+            (Remedy::LookAtHung(node), _) => self.command_for(&Remedy::ReadLog(*node), map),
+            (Remedy::CheckPath(node), _) => {
+                let host = host_of(*node, map).map_or("HOST".into(), |ip| ip.to_string());
+                format!(
+                    "ping -c 3 -M do -s 1472 {host}  # then check its power, cables, MTU and firewall"
+                )
+            }
+            (Remedy::CheckLink(node), _) => {
+                on_host(*node, map, "ip -s link") + "  # and its speed with ethtool"
+            }
+            (Remedy::CheckDisks(node), _) => on_host(*node, map, "dmesg --level=err,warn"),
             (Remedy::CheckSpace(_), Self::EggsRun(dir)) => format!("df -h {}", shell_quote(dir)),
             (Remedy::CheckSpace(node), _) => on_host(*node, map, "df -h"),
             (Remedy::Command(words), Self::EggsRun(_)) => {
@@ -134,10 +150,13 @@ fn registry_option(map: &ClusterMap) -> String {
     unusual.map_or_else(String::new, |address| format!("--registry {address} "))
 }
 
-fn on_host(node: NodeId, map: &ClusterMap, command: &str) -> String {
+fn host_of(node: NodeId, map: &ClusterMap) -> Option<std::net::IpAddr> {
     let info = map.nodes.iter().rfind(|it| it.node.place() == node.place());
-    let address = info.and_then(|it| it.address.parse::<SocketAddr>().ok());
-    address.map_or(command.into(), |it| format!("ssh {} {command}", it.ip()))
+    Some(info?.address.parse::<SocketAddr>().ok()?.ip())
+}
+
+fn on_host(node: NodeId, map: &ClusterMap, command: &str) -> String {
+    host_of(node, map).map_or(command.into(), |host| format!("ssh {host} {command}"))
 }
 
 /// Returns true if a signal has stopped a process that `eggsrun` started on this machine.

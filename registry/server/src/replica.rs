@@ -28,6 +28,7 @@ use crate::disk_latencies::PendingLatencies;
 use crate::map_replies::RecentReplies;
 use crate::rate_allowances::RateAllowances;
 use crate::staleness::StateAge;
+use crate::trouble_reports::TroubleReports;
 use crate::view_cache::ViewCache;
 use crate::work_reports::WorkReports;
 
@@ -64,6 +65,7 @@ pub(crate) struct Replica {
     pub activity: ActivityReports,
     pub allowances: RateAllowances,
     pub clocks: ClockReports,
+    pub troubles: TroubleReports,
     pub views: ViewCache,
     pub map_replies: RecentReplies,
     /// The settings as of an epoch. Clients and collectors need them every second.
@@ -82,10 +84,11 @@ impl Replica {
         applied_address(&self.group, node)
     }
 
-    /// Reads the state, and adds what this replica knows about clocks.
+    /// Reads the state, and adds what this replica knows about clocks and troubles.
     pub(crate) fn read_view(&self, store: &dyn StoreRead) -> Result<ClusterView, Fault> {
         let mut view = ClusterView::read(store)?;
         view.skewed = self.clocks.skewed_nodes(Instant::now());
+        view.troubles = self.troubles.current(Instant::now());
         Ok(view)
     }
 

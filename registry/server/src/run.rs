@@ -194,6 +194,7 @@ async fn start_replica(
         map_replies: Default::default(),
         activity: Default::default(),
         allowances: Default::default(),
+        troubles: Default::default(),
         views: Default::default(),
         settings: Default::default(),
         judge_every: config.judge_every,
@@ -244,6 +245,10 @@ async fn serve_replica(
     let chronicled = replica.clone();
     tasks.spawn(run_until_stopped(working.clone(), async move {
         chronicle::record_events(&chronicled).await;
+    }));
+    let probing = replica.clone();
+    tasks.spawn(run_until_stopped(working.clone(), async move {
+        crate::path_probes::probe_paths(&probing).await;
     }));
     let observed = replica.clone();
     tasks.spawn(run_until_stopped(working.clone(), async move {

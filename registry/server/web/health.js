@@ -1,12 +1,27 @@
 // Health in words: the headline, and the findings with their remedies.
 
 import { badge, byId, element, keyed, setAttribute, setChildren, setText } from "./dom.js";
+import { table } from "./table.js";
 import { SEVERITIES, counted } from "./words.js";
 
 // The others wait behind a button, so that the rest of the overview stays in sight.
 const FIRST_FINDINGS = 2;
 const more = byId("findings-more");
 let shown = null;
+
+const PATH_FAULTS = { cut: "cut", loses_large_packets: "loses large packets", slow: "slow link" };
+const witnesses = ({ from, from_total }) => from.join(", ") + (from_total > from.length ? ` and ${from_total - from.length} more` : "");
+const showPaths = table(byId("path-list"), {
+  keyOf: (path) => `${path.to} ${path.fault}`,
+  empty: "",
+  columns: [
+    ["To", "", (path) => path.to],
+    ["Address", "mono wide", (path) => path.host ?? "–"],
+    ["Fault", "", (path) => badge("warn", PATH_FAULTS[path.fault] ?? path.fault)],
+    ["Seen by", "", witnesses],
+    ["Look at", "wide", (path) => (path.blames_host ? "this host" : "the path between the two")],
+  ],
+});
 
 export function showHealth(health) {
   shown = health;
@@ -16,6 +31,8 @@ export function showHealth(health) {
   setText(byId("headline"), health.headline);
   const findings = withKeys(isOpen ? health.findings : health.findings.slice(0, FIRST_FINDINGS));
   keyed(byId("findings"), findings, (finding) => finding.key, createFinding, updateFinding);
+  byId("paths").hidden = health.paths.length === 0;
+  showPaths(health.paths);
   more.hidden = others.length === 0;
   const codes = [...new Set(others.map((finding) => finding.code))].join(", ");
   setText(more, isOpen ? "Show fewer" : `Show ${counted(others.length, "more finding")}: ${codes}`);

@@ -58,8 +58,8 @@ pub use events::{
 };
 pub use fill_level::FillLevel;
 pub use health::{
-    GroupCondition, HEALTH_CODES, JobLag, Remedy, check_health, registry_without_quorum,
-    replica_troubles,
+    FailingPaths, GroupCondition, HEALTH_CODES, JobLag, Remedy, check_health, correct_remedies,
+    failing_paths, registry_without_quorum, replica_troubles,
 };
 pub use heard_processes::{HeardProcesses, ReportUrgency};
 pub use inventory::{HostRecord, read_devices, read_hosts};
@@ -81,6 +81,6 @@ pub use tables::TABLES;
 pub use totals::{ClassTotals, ClusterTotals};
 pub use view::{
     ClusterView, NodeCondition, address_of, client_identities, client_identity, disk_keys,
-    is_bound, map_epochs, map_version, observed_time, read_members, schemes_need_note, space_of,
-    upgrade_status,
+    is_bound, map_epochs, map_version, observed_time, read_members, schemes_need_note,
+    serving_nodes, silent_nodes, space_of, upgrade_status,
 };

@@ -1,10 +1,13 @@
 //! Reads from the registry's state.
 
+use std::net::SocketAddr;
+
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::clock::ClockSkew;
 use eggs_proto::meta::GroupMembers;
 use eggs_proto::recovery::LostProcess;
 use eggs_proto::registry::{DiskCondition, DiskLatencies, SchemeInUse, SpaceReport};
+use eggs_proto::trouble::{Trouble, Witness};
 use eggs_proto::upgrade::{ProcessVersion, ProgramVersion, UpgradeStatus};
 use eggs_proto::{
     Checksum, ClusterMap, DiskId, DiskKey, Epoch, GroupId, GroupInfo, InodeId, IssuedIdentity,
@@ -50,6 +53,8 @@ pub struct ClusterView {
     pub demands: ClassNeeds,
     /// Processes with a wrong clock. They are not part of the state: the server adds them.
     pub skewed: Vec<(NodeId, ClockSkew)>,
+    /// What processes and clients report. The server adds these, too.
+    pub troubles: Vec<(Witness, Trouble)>,
     /// Processes that serve metrics, each with the address.
     pub metrics: Vec<(NodeId, String)>,
     /// Damaged files, the scrub, and refused writes.
@@ -258,6 +263,32 @@ pub fn client_identities(store: &dyn StoreRead) -> Result<Vec<IssuedIdentity>, F
 /// One client identity; `None` if the registry has not issued any of this name.
 pub fn client_identity(store: &dyn StoreRead, name: &str) -> Result<Option<IssuedIdentity>, Fault> {
     Ok(known_identity(store, name)?.map(|known| known.issued))
+}
+
+/// The processes that serve requests and have been silent for so long, with their addresses.
+pub fn silent_nodes(store: &dyn StoreRead, ms: u64) -> Result<Vec<(NodeId, SocketAddr)>, Fault> {
+    nodes_by_silence(store, ms..)
+}
+
+/// Those that have sent a heartbeat within that time.
+pub fn serving_nodes(store: &dyn StoreRead, ms: u64) -> Result<Vec<(NodeId, SocketAddr)>, Fault> {
+    nodes_by_silence(store, ..ms)
+}
+
+fn nodes_by_silence(
+    store: &dyn StoreRead,
+    silence_ms: impl std::ops::RangeBounds<u64>,
+) -> Result<Vec<(NodeId, SocketAddr)>, Fault> {
+    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    let mut nodes = tables::list::<NodeId, NodeRecord>(store, NODES)?;
+    nodes.retain(|(node, record)| {
+        node.role() != eggs_proto::ProcessRole::Gc
+            && silence_ms.contains(&cluster.silent_ms(record.seen_ms))
+    });
+    let addresses = nodes
+        .into_iter()
+        .map(|(node, record)| Some((node, record.address.parse().ok()?)));
+    Ok(addresses.flatten().collect())
 }
 
 pub fn address_of(store: &dyn StoreRead, node: NodeId) -> Result<Option<String>, Fault> {

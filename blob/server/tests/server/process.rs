@@ -107,3 +107,23 @@ enum Place {
     Empty,
     Broken,
 }
+
+#[test]
+fn a_disk_that_an_earlier_process_still_locks_joins_later() {
+    let dir = tempfile::tempdir().unwrap();
+    let secret = secret_file(dir.path());
+    let server = || start(command(dir.path(), &secret, &["hdd:a", "hdd:b"]));
+    drop(server());
+    let earlier = fs::File::open(dir.path().join("b")).unwrap();
+    earlier.lock().unwrap();
+    let leftover = dir.path().join("b/tmp/1");
+    fs::write(&leftover, "").unwrap();
+    let _serves_the_other = server();
+    assert!(leftover.exists());
+    drop(earlier);
+    let began = Instant::now();
+    while leftover.exists() {
+        assert!(began.elapsed() < LONG, "the disk does not join");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}

@@ -178,8 +178,7 @@ async fn largest_block_round_trips() {
 #[tokio::test]
 async fn reports_and_registrations_name_every_disk() {
     let f = fixture();
-    let mut expected: Vec<_> = f.keys.iter().map(|(disk_id, _)| *disk_id).collect();
-    expected.sort();
+    let expected: Vec<_> = f.keys.iter().map(|(disk_id, _)| *disk_id).collect();
     let reported: Vec<_> = f
         .disks
         .reports()

@@ -24,6 +24,8 @@ use crate::{Random, TestCluster, report};
 
 /// Timeout of each operation of a worker.
 const OPERATION: Duration = Duration::from_secs(10);
+/// The same where a client first has to find a way around the fault: the default of all clients.
+const OPERATION_WITH_DETOUR: Duration = Duration::from_secs(30);
 /// Longest pause of a worker between operations, in milliseconds.
 const PAUSE_MS: u64 = 20;
 /// Number of the worker for the final reads.
@@ -128,6 +130,13 @@ pub async fn run_chaos(
     Ok(report)
 }
 
+fn operation_timeout(plan: &ChaosPlan) -> Duration {
+    match plan.nemesis.as_str() {
+        "oneway" | "mtu" | "freeze" => OPERATION_WITH_DETOUR,
+        _ => OPERATION,
+    }
+}
+
 /// Reports progress. Never returns.
 async fn tell(recorder: &HistoryRecorder, end: Instant, say: &impl Fn(&str)) {
     loop {
@@ -148,7 +157,17 @@ fn reached_applications(plan: &ChaosPlan, counts: &CallCounts) -> Option<String>
     let bad = counts.unknown.load(Ordering::Relaxed) + counts.failed.load(Ordering::Relaxed);
     let quiet = matches!(
         plan.nemesis.as_str(),
-        "none" | "roll" | "members" | "rot" | "domains" | "drain" | "still"
+        "none"
+            | "roll"
+            | "members"
+            | "rot"
+            | "domains"
+            | "drain"
+            | "still"
+            | "slowlink"
+            | "oneway"
+            | "mtu"
+            | "freeze"
     );
     (quiet && bad > 0).then(|| format!("{bad} errors reached clients, who should notice nothing"))
 }
@@ -195,7 +214,7 @@ impl WorkerSetup<'_> {
             let (plan, recorder) = (self.plan.clone(), self.recorder.clone());
             let begin = async move {
                 let client = cluster.client_reading(registry, plan.read_from).await?;
-                let client = client.with_timeout(OPERATION);
+                let client = client.with_timeout(operation_timeout(&plan));
                 Ok(worker(&plan, number, client, &recorder))
             };
             let workload = workload.clone();

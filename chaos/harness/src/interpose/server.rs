@@ -69,7 +69,7 @@ impl InterposerOptions {
             _other => PowerCuts::Kept,
         };
         let network_kind = match nemesis {
-            "packets" => ServerNetwork::Namespaces,
+            "packets" | "slowlink" | "oneway" | "mtu" => ServerNetwork::Namespaces,
             _other => ServerNetwork::Proxies,
         };
         Self {

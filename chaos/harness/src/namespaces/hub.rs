@@ -54,6 +54,8 @@ pub fn enter_hub() -> Result<()> {
 pub struct NetworkHub {
     /// Numbers of links by process name.
     links: Mutex<BTreeMap<String, u8>>,
+    /// The process in the namespace at the other end of each link.
+    processes: Mutex<BTreeMap<String, i32>>,
 }
 
 impl NetworkHub {
@@ -71,8 +73,11 @@ impl NetworkHub {
             "table ip eggs {}\ndelete table ip eggs\n",
         )?;
         run(&["nft", "-f", "-"], RULES)?;
+        // Otherwise the kernel passes on many segments as one packet, and rules see only that one.
+        run(&["ip", "link", "set", "lo", "gso_max_segs", "1"], "")?;
         let links = Mutex::default();
-        Ok(Self { links })
+        let processes = Mutex::default();
+        Ok(Self { links, processes })
     }
 
     fn number(&self, name: &str) -> Result<u8> {
@@ -90,6 +95,7 @@ impl NetworkHub {
     pub fn link(&self, name: &str, pid: i32, listens: &[SocketAddr]) -> Result<()> {
         let number = self.number(name)?;
         let (link, address) = rules::link(number);
+        self.processes.lock().insert(name.to_owned(), pid);
         let (pid, gateway) = (pid.to_string(), format!("10.77.{number}.1"));
         // The link of an earlier start may still exist.
         let _ = run(&["ip", "link", "del", &link], "");
@@ -99,9 +105,10 @@ impl NetworkHub {
         run(&[&add[..], &["netns", &pid]].concat(), "")?;
         let here = format!("{gateway}/30");
         run(&["ip", "addr", "add", &here, "dev", &link], "")?;
-        run(&["ip", "link", "set", &link, "up"], "")?;
+        run(&["ip", "link", "set", &link, "up", "gso_max_segs", "1"], "")?;
         let inside = format!(
             "ip link set lo up && ip addr add {address}/30 dev net0 && ip link set net0 up && \
+             ip link set lo gso_max_segs 1 && ip link set net0 gso_max_segs 1 && \
              ip route add default via {gateway} && \
              echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet && nft -f -"
         );
@@ -119,6 +126,40 @@ impl NetworkHub {
         Ok(())
     }
 
+    /// Limits both directions of the link of a process to so many Mbit/s. `None` ends the limit.
+    pub fn limit_rate(&self, name: &str, megabits: Option<u32>) -> Result<()> {
+        let (link, _) = rules::link(self.number(name)?);
+        let pid = self.processes.lock().get(name).copied();
+        let inside = format!(
+            "nsenter -t {} -n ",
+            pid.with_context(|| format!("{name} has no link"))?
+        );
+        for (prefix, device) in [("", link.as_str()), (&inside, "net0")] {
+            let line = match megabits {
+                Some(rate) => format!(
+                    "{prefix}tc qdisc replace dev {device} root tbf rate {rate}mbit burst 32k latency 50ms"
+                ),
+                None => format!("{prefix}tc qdisc del dev {device} root"),
+            };
+            run(&Vec::from_iter(line.split(' ')), "")?;
+        }
+        Ok(())
+    }
+
+    /// The bytes that have passed the link of a process in both directions, without the headers
+    /// of their packets.
+    pub fn count_traffic(&self, name: &str) -> Result<u64> {
+        const HEADER_BYTES: u64 = 66;
+        let (link, _) = rules::link(self.number(name)?);
+        let shown: serde_json::Value =
+            serde_json::from_str(&run(&["ip", "-j", "-s", "link", "show", &link], "")?)?;
+        let count = |side: &str| {
+            let of = |what: &str| shown[0]["stats64"][side][what].as_u64();
+            Some(of("bytes")?.saturating_sub(HEADER_BYTES * of("packets")?))
+        };
+        Ok(count("rx").context("read a counter")? + count("tx").context("read a counter")?)
+    }
+
     pub fn impose(&self, all: &[PacketRule]) -> Result<()> {
         let mut script = String::from("flush chain ip eggs faults\n");
         let links = self.links.lock();
@@ -131,9 +172,7 @@ impl NetworkHub {
             let to: Vec<u8> = match (&packets.to, packets.matter) {
                 (Some(name), _) => vec![number(name)?],
                 (None, rules::PacketFault::Doubled { .. }) => links.values().copied().collect(),
-                (None, rules::PacketFault::Lost { .. } | rules::PacketFault::NoNewConnections) => {
-                    vec![]
-                }
+                (None, _dropped) => vec![],
             };
             for rule in rules::rules(packets.matter, from, &to) {
                 script.push_str(&format!("add rule ip eggs faults {rule}\n"));

@@ -8,6 +8,10 @@ pub enum PacketFault {
     Doubled { permille: u16 },
     /// Drops packets that open a connection. Existing connections continue.
     NoNewConnections,
+    /// Drops packets of more than 1,400 bytes, as a tunnel with a wrong MTU does.
+    LargeLost,
+    /// Drops the packets of the clients in the hub.
+    LostFromClients,
 }
 
 /// A fault for some packets.
@@ -35,6 +39,8 @@ pub(super) fn rules(matter: PacketFault, from: Option<u8>, to: &[u8]) -> Vec<Str
     let what = match matter {
         PacketFault::Lost { permille } => format!("{} counter drop", chance(permille)),
         PacketFault::NoNewConnections => "tcp flags & (syn | ack) == syn counter drop".to_owned(),
+        PacketFault::LargeLost => "meta length > 1400 counter drop".to_owned(),
+        PacketFault::LostFromClients => "fib saddr type local counter drop".to_owned(),
         // The duplicate goes to the same receiver.
         PacketFault::Doubled { permille } => {
             let doubled = |number: &u8| {

@@ -44,6 +44,11 @@ impl NemesisContext {
         Random::of(self.seed, name)
     }
 
+    pub(super) fn hub(&self) -> Result<&crate::namespaces::NetworkHub> {
+        let hub = self.interposer.as_ref().and_then(|it| it.hub());
+        hub.context("the cluster was started without namespaces")
+    }
+
     pub(super) fn count_answers(&self) -> u64 {
         self.recorder.counts().answered.load(Ordering::Relaxed)
     }

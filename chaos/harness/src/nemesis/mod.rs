@@ -11,6 +11,7 @@ mod cut;
 mod domains;
 mod drain;
 mod filled;
+mod grey;
 mod hunt;
 mod kill;
 mod lost;
@@ -69,6 +70,10 @@ enum NemesisKind {
     Ruin,
     Copies,
     Survivor,
+    SlowLink,
+    OneWay,
+    WrongMtu,
+    Freeze,
 }
 
 /// Faults that can happen together. `Domains` is not among them: with bit rot it would exceed the
@@ -94,7 +99,7 @@ const ALL: [NemesisKind; 17] = [
 ];
 
 /// Names for `--nemesis`, with descriptions.
-pub const NEMESES: [(&str, &str); 30] = [
+pub const NEMESES: [(&str, &str); 34] = [
     ("none", "nothing is broken"),
     ("kill", "processes are killed, alone and several at once"),
     ("pause", "processes are stopped and go on later"),
@@ -181,12 +186,28 @@ pub const NEMESES: [(&str, &str); 30] = [
         "packets between processes get lost or arrive twice; needs root",
     ),
     (
+        "slowlink",
+        "a block server gets a slow link, and health must name it; needs root",
+    ),
+    (
+        "oneway",
+        "no packet reaches a process, or none of a client, and health must name the path; needs root",
+    ),
+    (
+        "mtu",
+        "only small packets reach a process, and health must say so; needs root",
+    ),
+    (
+        "freeze",
+        "no write to the disks of a process ends, and health must name them",
+    ),
+    (
         "ruin",
         "files lose all their blocks, and health must say so",
     ),
     (
         "all",
-        "all but depose, behind, reset, restore, ruin, copies, domains, drain, filled, survivor and packets, two at a time",
+        "all but depose, behind, reset, restore, ruin, copies, domains, drain, filled, survivor, freeze and those that need root, two at a time",
     ),
 ];
 
@@ -228,6 +249,10 @@ impl Nemesis {
             "behind" => (vec![NemesisKind::Behind], 1),
             "reset" => (vec![NemesisKind::Reset], 1),
             "packets" => (vec![NemesisKind::Packets], 1),
+            "slowlink" => (vec![NemesisKind::SlowLink], 1),
+            "oneway" => (vec![NemesisKind::OneWay], 1),
+            "mtu" => (vec![NemesisKind::WrongMtu], 1),
+            "freeze" => (vec![NemesisKind::Freeze], 1),
             "ruin" => (vec![NemesisKind::Ruin], 1),
             "all" => (ALL.to_vec(), 2),
             _unknown => return None,
@@ -291,6 +316,10 @@ impl Nemesis {
                 NemesisKind::Restore => restore::run(context, &mut random).await?,
                 NemesisKind::Behind => behind::run(context, &mut random).await?,
                 NemesisKind::Reset => reset::run(context, &mut random).await?,
+                NemesisKind::SlowLink => grey::slow_link(context, &mut random).await?,
+                NemesisKind::OneWay => grey::one_way(context, &mut random).await?,
+                NemesisKind::WrongMtu => grey::wrong_mtu(context, &mut random).await?,
+                NemesisKind::Freeze => grey::freeze_disk(context, &mut random).await?,
                 NemesisKind::Packets => packets::run(context, &mut random).await?,
             }
         }

@@ -56,13 +56,7 @@ async fn draw_fault(context: &NemesisContext, random: &mut Random) -> Result<u64
 }
 
 async fn befall(context: &NemesisContext, packets: &[PacketRule], millis: u64) -> Result<u64> {
-    let Some(hub) = context
-        .interposer
-        .as_ref()
-        .and_then(|interposer| interposer.hub())
-    else {
-        anyhow::bail!("the cluster was started without namespaces");
-    };
+    let hub = context.hub()?;
     let told: Vec<String> = packets.iter().map(tell).collect();
     let what = told.join("; ");
     let fault = context.recorder.fault(&what);
@@ -76,12 +70,14 @@ async fn befall(context: &NemesisContext, packets: &[PacketRule], millis: u64) -
     Ok(met)
 }
 
-fn tell(packets: &PacketRule) -> String {
+pub(super) fn tell(packets: &PacketRule) -> String {
     let what = match packets.matter {
         PacketFault::Lost { permille: 1000.. } => "all packets are lost".to_owned(),
         PacketFault::Lost { permille } => format!("{permille} of 1000 packets are lost"),
         PacketFault::Doubled { permille } => format!("{permille} of 1000 packets arrive twice"),
         PacketFault::NoNewConnections => "no new connection gets through".to_owned(),
+        PacketFault::LargeLost => "large packets are lost".to_owned(),
+        PacketFault::LostFromClients => "the packets of clients are lost".to_owned(),
     };
     let from = packets.from.as_ref().map(|name| format!(" from {name}"));
     let to = packets.to.as_ref().map(|name| format!(" to {name}"));

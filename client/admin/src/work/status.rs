@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
 use eggs_client::{Client, ClientError};
-use eggs_proto::registry::ListWork;
+use eggs_proto::registry::{GetHealth, HealthFinding, ListWork};
 use eggs_proto::settings::SettingChange;
 use eggs_proto::work::{WorkKind, WorkStatus};
 use eggs_proto::{ClusterMap, DiskId, DiskState, ProcessRole, ShardId};
@@ -31,6 +31,8 @@ pub struct WorkReport {
     /// Those of `files` that repair cannot change, because they are being written, or because
     /// their writer has died. They wait until they are published, or until they expire.
     files_unpublished: u64,
+    /// Why repair does not go on, with the command that helps.
+    repair_waits: Option<HealthFinding>,
     scrub_age_ms: Option<u64>,
     work: Vec<WorkStatus>,
 }
@@ -96,12 +98,15 @@ pub async fn fetch_work_report(client: &Client) -> AdminResult<WorkReport> {
         .data_status()
         .await
         .context("ask the registry")?;
+    let health = client.call_registry(GetHealth).await;
+    let mut findings = health.context("ask the registry")?.findings.into_iter();
     let nodes = map.nodes.iter().map(|info| info.node);
     Ok(WorkReport {
         collectors: to_strings(nodes.filter(|node| node.role() == ProcessRole::Gc)),
         files: files.values().sum(),
         files_by_lost_disks: files,
         files_unpublished,
+        repair_waits: findings.find(|it| it.code == "REPAIR_WAITS"),
         scrub_age_ms: data.scrubbed.map(|time| map.time.ms_since(time)),
         work: list_work(client).await?,
     })
@@ -196,7 +201,9 @@ impl Display for WorkReport {
         }
         if self.files > self.files_unpublished {
             writeln!(f, "  `eggscli gc damaged` lists those that are in danger")?;
-            if repair.is_some_and(|repair| show_activity(repair) == "idle") {
+            if let Some(HealthFinding { what, remedy, .. }) = &self.repair_waits {
+                writeln!(f, "  {what}\n  next: {remedy}")?;
+            } else if repair.is_some_and(|repair| show_activity(repair) == "idle") {
                 writeln!(f, "  repair begins ten minutes after a disk fell silent")?;
             }
         }
@@ -237,6 +244,7 @@ mod tests {
             files: 400,
             files_by_lost_disks: [(1, 350), (2, 50)].into(),
             files_unpublished: 3,
+            repair_waits: None,
             scrub_age_ms: None,
             work: vec![repair, collect],
         };

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
+use eggs_proto::trouble::{PathFault, Trouble};
 use eggs_proto::{BlockId, Checksum, DiskId, MessageKind, decode, encode};
-use eggs_rpc::{Payload, RpcError, Target};
+use eggs_rpc::{CallProgress, Payload, RpcError, Target};
 use eggs_trace::fallible_step;
 
 use super::BLOCK_ATTEMPT;
@@ -30,7 +31,13 @@ impl Client {
     ) -> Result<(BlockReply, Bytes), ClientError> {
         let timeout = self.timeout.min(BLOCK_ATTEMPT * 4);
         self.inner
-            .call_block(disk_id, &request, payload, timeout)
+            .call_block(
+                disk_id,
+                &request,
+                payload,
+                timeout,
+                &CallProgress::default(),
+            )
             .await
     }
 }
@@ -43,11 +50,12 @@ impl Inner {
         request: &BlockRequest,
         payload: impl Into<Payload>,
         timeout: Duration,
+        progress: &CallProgress,
     ) -> Result<(BlockReply, Bytes), ClientError> {
         let asking = async {
             let target = self.target_of(disk_id)?;
             let body = Bytes::from(encode(request));
-            let rpc = self.cluster.rpc();
+            let rpc = self.cluster.rpc().watched_by(progress);
             let reply = rpc
                 .call(target, MessageKind::Block, timeout, body, payload)
                 .await
@@ -65,11 +73,12 @@ impl Inner {
         request: &BlockRequest,
         parts: Vec<BytesMut>,
         timeout: Duration,
+        progress: &CallProgress,
     ) -> Result<(BlockReply, Option<Vec<BytesMut>>), ClientError> {
         let asking = async {
             let target = self.target_of(disk_id)?;
             let body = Bytes::from(encode(request));
-            let rpc = self.cluster.rpc();
+            let rpc = self.cluster.rpc().watched_by(progress);
             let filled = rpc
                 .call_into(target, MessageKind::Block, timeout, body, parts)
                 .await
@@ -95,6 +104,15 @@ impl Inner {
             page,
             pages,
             checksum: self.places.is_some().then_some(checksum),
+        }
+    }
+
+    /// Asks the registry to measure the link of a disk whose bytes moved slowly beside others.
+    pub(crate) fn suspect_slow_link(&self, disk_id: DiskId) {
+        if let Some(info) = self.cluster.map().disk(disk_id) {
+            let (to, fault) = (info.node, PathFault::Slow);
+            self.cluster
+                .note_trouble(Trouble::Path { to, fault }, Duration::from_secs(1));
         }
     }
 

@@ -19,5 +19,5 @@ pub(crate) const CHANGE_ATTEMPT: Duration = Duration::from_secs(3);
 pub(crate) const META_ATTEMPT: Duration = Duration::from_secs(5);
 /// Time-out of one attempt of a transaction, which waits for several groups.
 pub(crate) const TRANSACTION_ATTEMPT: Duration = Duration::from_secs(6);
-/// Time-out of a single block request.
+/// A request for a block fails after this time without progress.
 pub(crate) const BLOCK_ATTEMPT: Duration = Duration::from_secs(5);

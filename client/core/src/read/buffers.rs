@@ -23,8 +23,11 @@ const KEPT_BYTES_MAX: usize = 64 << 20;
 const IDLE_MAX: Duration = Duration::from_secs(10);
 
 /// Idle buffers, each with the time of its return.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct BufferPool(Arc<Mutex<Vec<(BytesMut, Instant)>>>);
+#[derive(Clone, Debug)]
+pub(crate) struct BufferPool {
+    kept: Arc<Mutex<Vec<(BytesMut, Instant)>>>,
+    kept_bytes_max: usize,
+}
 
 /// Returns a buffer to the pool after use.
 #[derive(Debug)]
@@ -32,7 +35,7 @@ pub(super) struct BufferLease {
     pool: Option<BufferPool>,
     /// The unused end of the buffer.
     rest: BytesMut,
-    /// Its part of the readahead budget.
+    /// Its part of the memory pool.
     _permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -43,6 +46,14 @@ struct PooledBytes {
 }
 
 impl BufferPool {
+    /// The idle buffers take at most so many bytes.
+    pub(crate) fn new(limit_bytes: u64) -> Self {
+        Self {
+            kept: Arc::default(),
+            kept_bytes_max: limit_bytes.min(KEPT_BYTES_MAX as u64) as usize,
+        }
+    }
+
     /// Returns a buffer with a capacity of exactly `len` bytes. The lease holds `permit`.
     pub(super) fn take_buffer(
         &self,
@@ -67,7 +78,7 @@ impl BufferPool {
 
     /// Returns the smallest sufficient buffer, unless more than half of it would be unused.
     fn take_best_fit(&self, len: usize) -> Option<BytesMut> {
-        let mut kept = self.0.lock();
+        let mut kept = self.kept.lock();
         let fitting = kept
             .iter()
             .enumerate()
@@ -80,11 +91,11 @@ impl BufferPool {
 
     fn recycle_buffer(&self, mut memory: BytesMut) {
         memory.clear();
-        let mut kept = self.0.lock();
+        let mut kept = self.kept.lock();
         let now = Instant::now();
         kept.retain(|(_, returned)| now - *returned < IDLE_MAX);
         let sum: usize = kept.iter().map(|(one, _)| one.capacity()).sum();
-        if sum + memory.capacity() <= KEPT_BYTES_MAX {
+        if sum + memory.capacity() <= self.kept_bytes_max {
             kept.push((memory, now));
         }
     }
@@ -150,14 +161,14 @@ mod tests {
 
     #[test]
     fn last_reference_returns_the_whole_buffer_to_the_pool() {
-        let pool = BufferPool::default();
+        let pool = BufferPool::new(u64::MAX);
         let (mut memory, lease) = pool.take_buffer(3 * MIB, None);
         let at = memory.as_ptr();
         memory.resize(3 * MIB, 1);
         let bytes = lease.into_bytes(memory);
         let part = bytes.slice(MIB..MIB + 5);
         drop(bytes);
-        assert!(pool.0.lock().is_empty(), "a part is in use");
+        assert!(pool.kept.lock().is_empty(), "a part is in use");
         assert_eq!(part[..], [1; 5]);
         drop(part);
         // Uses only a part of the buffer, split in two. The whole buffer must return.
@@ -168,28 +179,28 @@ mod tests {
         second.resize(MIB, 3);
         memory.unsplit(second);
         drop(lease.into_bytes(memory));
-        assert!(pool.0.lock()[0].0.capacity() >= 3 * MIB);
+        assert!(pool.kept.lock()[0].0.capacity() >= 3 * MIB);
         assert_eq!(at.align_offset(PAGE_BYTES), 0);
-        assert!(pool.0.lock()[0].0.is_empty());
+        assert!(pool.kept.lock()[0].0.is_empty());
     }
 
     #[test]
     fn buffers_of_a_past_job_make_room() {
-        let pool = BufferPool::default();
+        let pool = BufferPool::new(u64::MAX);
         for _ in 0..KEPT_BYTES_MAX / MIB {
             pool.recycle_buffer(BytesMut::with_capacity(MIB));
         }
-        for (_, returned) in pool.0.lock().iter_mut().skip(1) {
+        for (_, returned) in pool.kept.lock().iter_mut().skip(1) {
             *returned -= IDLE_MAX;
         }
         pool.recycle_buffer(BytesMut::with_capacity(4 * MIB));
         assert!(pool.take_best_fit(4 * MIB).is_some());
-        assert_eq!(pool.0.lock().len(), 1);
+        assert_eq!(pool.kept.lock().len(), 1);
     }
 
     #[test]
     fn buffer_pool_is_bounded() {
-        let pool = BufferPool::default();
+        let pool = BufferPool::new(u64::MAX);
         let lent: Vec<Bytes> = (0..30)
             .map(|_| {
                 let (memory, lease) = pool.take_buffer(4 * MIB, None);
@@ -197,7 +208,7 @@ mod tests {
             })
             .collect();
         drop(lent);
-        let kept: usize = pool.0.lock().iter().map(|(one, _)| one.capacity()).sum();
+        let kept: usize = pool.kept.lock().iter().map(|(one, _)| one.capacity()).sum();
         assert!(
             (KEPT_BYTES_MAX - 4 * MIB..=KEPT_BYTES_MAX).contains(&kept),
             "{kept}"

@@ -1,11 +1,13 @@
 //! Fetching a part of an extent: executes the decisions of [`HedgedRead`].
 
 use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use eggs_cluster::Deadline;
 use eggs_proto::block::BlockReply;
-use eggs_proto::{BlockState, Checksum, ExtentBlock, ExtentLayout, InodeId};
+use eggs_proto::{BlockState, Checksum, ExtentBlock, ExtentLayout, InodeId, PAGE_BYTES};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, sleep};
 
@@ -17,6 +19,7 @@ use super::plan::{SourceQuality, wanted_pages};
 use super::slots::ReadSlots;
 use crate::client::Inner;
 use crate::error::ClientError;
+use crate::flow::{IdleDeadline, LOOK_PERIOD, Lateness, LinkTransfer};
 use crate::health::{DiskFault, DiskStatus, probe_disk};
 use crate::raw::BLOCK_ATTEMPT;
 use crate::reports::{ExtentPosition, RefusedRead};
@@ -39,6 +42,8 @@ pub(super) struct ReadFailure {
     pub(super) usable: usize,
     /// True if some disks were unreachable, so that a retry may succeed.
     pub(super) may_recover: bool,
+    /// The deadline of the read, if the progress of other blocks has moved it.
+    pub(super) deadline: Option<Deadline>,
 }
 
 impl From<eggs_erasure::CodingError> for ReadFailure {
@@ -46,6 +51,7 @@ impl From<eggs_erasure::CodingError> for ReadFailure {
         Self {
             usable: 0,
             may_recover: false,
+            deadline: None,
         }
     }
 }
@@ -79,7 +85,6 @@ pub(super) struct ReadPages {
 
 struct FetchResult {
     fetch: PageFetch,
-    began: Instant,
     result: Result<(Vec<Checksum>, PageBuffers), ClientError>,
 }
 
@@ -121,14 +126,18 @@ pub(super) async fn fetch_pages(
     deadline: Deadline,
 ) -> Result<HedgedRead, ReadFailure> {
     let mut may_recover = false;
-    let mut fetches = FuturesUnordered::new();
+    let deadline = IdleDeadline::new(deadline);
+    let (mut fetches, mut transfers, mut slow) = (FuturesUnordered::new(), Vec::new(), Vec::new());
     let hedge_after = inner.latencies.hedge_after();
     let hedge = sleep(hedge_after);
     tokio::pin!(hedge);
     loop {
         for new in hedged_read.next_fetches() {
             let pieces = buffers_for(&hedged_read, slots, new);
-            fetches.push(fetch_block(inner, blocks, new, pieces, deadline));
+            let bytes = u64::from(new.range.len()) * PAGE_BYTES as u64;
+            let transfer = Arc::new(inner.downloads.prepare_transfer(bytes));
+            transfers.push((new.index, Arc::downgrade(&transfer)));
+            fetches.push(fetch_block(inner, blocks, new, pieces, transfer, &deadline));
         }
         match hedged_read.progress() {
             ReadProgress::Enough => break,
@@ -137,6 +146,7 @@ pub(super) async fn fetch_pages(
                 return Err(ReadFailure {
                     usable,
                     may_recover,
+                    deadline: Some(deadline.get()),
                 });
             }
         }
@@ -146,8 +156,9 @@ pub(super) async fn fetch_pages(
                 may_recover |= process_result(inner, place, blocks, &mut hedged_read, finished);
             }
             () = &mut hedge => {
-                hedged_read.mark_overdue();
-                hedge.as_mut().reset(Instant::now() + hedge_after);
+                let running = transfers.iter().filter_map(|(index, it)| Some((*index, it.upgrade()?)));
+                slow.extend(hedge_late(&mut hedged_read, running, hedge_after));
+                hedge.as_mut().reset(Instant::now() + LOOK_PERIOD / 2);
             }
         }
     }
@@ -156,10 +167,33 @@ pub(super) async fn fetch_pages(
             inner
                 .disk_health
                 .record_fault(block.disk_id, DiskFault::Slow);
+            if slow.contains(&index) {
+                inner.suspect_slow_link(block.disk_id);
+            }
         }
     }
     drop(fetches);
     Ok(hedged_read)
+}
+
+/// Marks the blocks whose transfers are late. Returns those of them whose bytes still move.
+fn hedge_late<'a>(
+    hedged_read: &mut HedgedRead,
+    running: impl Iterator<Item = (u8, Arc<LinkTransfer<'a>>)>,
+    least: Duration,
+) -> Vec<u8> {
+    let mut slow = Vec::new();
+    for (index, transfer) in running {
+        match transfer.lateness(least) {
+            Lateness::Silent => hedged_read.mark_late(index),
+            Lateness::Slow if !hedged_read.is_late(index) && transfer.take_hedge() => {
+                hedged_read.mark_late(index);
+                slow.push(index);
+            }
+            Lateness::Slow | Lateness::OnTime => {}
+        }
+    }
+    slow
 }
 
 pub(super) fn source_quality(inner: &Inner, block: &ExtentBlock) -> SourceQuality {
@@ -211,20 +245,16 @@ async fn fetch_block(
     blocks: &[ExtentBlock],
     fetch: PageFetch,
     pieces: PageBuffers,
-    deadline: Deadline,
+    transfer: Arc<LinkTransfer<'_>>,
+    deadline: &IdleDeadline,
 ) -> FetchResult {
-    let began = Instant::now();
     let result = match blocks.get(usize::from(fetch.index)) {
-        Some(block) => read_pages(inner, block, fetch.range, pieces, deadline).await,
+        Some(block) => read_pages(inner, block, fetch.range, pieces, &transfer, deadline).await,
         None => Err(ClientError::Protocol {
             what: "a shard".to_owned(),
         }),
     };
-    FetchResult {
-        fetch,
-        began,
-        result,
-    }
+    FetchResult { fetch, result }
 }
 
 async fn read_pages(
@@ -232,20 +262,23 @@ async fn read_pages(
     block: &ExtentBlock,
     range: PageRange,
     pieces: PageBuffers,
-    deadline: Deadline,
+    transfer: &LinkTransfer<'_>,
+    deadline: &IdleDeadline,
 ) -> Result<(Vec<Checksum>, PageBuffers), ClientError> {
     let disk_id = block.disk_id;
     let late = || ClientError::Deadline {
         what: format!("disk {disk_id}"),
     };
-    let deadline = inner.cluster.with_grace(deadline);
-    let timeout = deadline.attempt_timeout(BLOCK_ATTEMPT).ok_or_else(late)?;
+    transfer.begin(deadline).await?;
+    let until = inner.cluster.with_grace(deadline.get());
+    let timeout = until.attempt_timeout(BLOCK_ATTEMPT).ok_or_else(late)?;
     let pages = range.first..range.end;
     let request = inner.read_request(disk_id, block.block, block.checksum, pages);
     let (parts, outline) = pieces.into_parts();
-    let (reply, parts) = inner
-        .call_block_into(disk_id, &request, parts, timeout)
-        .await?;
+    let (began, progress) = (Instant::now(), transfer.progress());
+    let call = inner.call_block_into(disk_id, &request, parts, timeout, &progress);
+    let (reply, parts) = transfer.carry(deadline, call).await?;
+    inner.latencies.record(began.elapsed());
     match (reply, parts) {
         (BlockReply::Pages { checksums }, Some(parts)) => {
             Ok((checksums, outline.restore_buffers(parts)))
@@ -262,11 +295,7 @@ fn process_result(
     hedged_read: &mut HedgedRead,
     finished: FetchResult,
 ) -> bool {
-    let FetchResult {
-        fetch,
-        began,
-        result,
-    } = finished;
+    let FetchResult { fetch, result } = finished;
     let Some(block) = blocks.get(usize::from(fetch.index)) else {
         hedged_read.record_failure(fetch);
         return false;
@@ -274,7 +303,6 @@ fn process_result(
     let (disk_id, name) = (block.disk_id, block.block);
     match result {
         Ok((checksums, pages)) => {
-            inner.latencies.record(began.elapsed());
             if hedged_read.record_reply(fetch, name, pages, &checksums) == PageVerdict::Corrupt {
                 tracing::warn!(%disk_id, block = %name, "a block is damaged; decoding it from others");
                 inner.report_block(place, block);

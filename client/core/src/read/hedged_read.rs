@@ -99,10 +99,13 @@ impl HedgedRead {
         self.set_quality(fetch.index, SourceQuality::Gone);
     }
 
-    /// Marks all requests in flight as late, so that the next plan hedges them.
-    pub(super) fn mark_overdue(&mut self) {
-        self.late
-            .extend(self.in_flight.iter().map(|fetch| fetch.index));
+    /// Marks the requests for a block as late, so that the next plan hedges them.
+    pub(super) fn mark_late(&mut self, index: u8) {
+        self.late.insert(index);
+    }
+
+    pub(super) fn is_late(&self, index: u8) -> bool {
+        self.late.contains(&index)
     }
 
     /// Returns the blocks whose late requests are still in flight.
@@ -231,7 +234,7 @@ mod tests {
         let first = hedged_read.next_fetches();
         good(&mut hedged_read, first[0]);
         good(&mut hedged_read, first[1]);
-        hedged_read.mark_overdue();
+        hedged_read.mark_late(2);
         assert_eq!(indexes(&hedged_read.next_fetches()), [3]);
         assert_eq!(hedged_read.next_fetches(), []);
         assert_eq!(hedged_read.late_blocks().collect::<Vec<_>>(), [2, 3][..1]);

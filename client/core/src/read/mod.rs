@@ -35,4 +35,3 @@ pub use reader::FileReader;
 pub(crate) use rebuild::RebuildSource;
 pub use rebuild::RebuiltBlock;
 pub use seek::SeekTarget;
-pub(crate) use segments::PERMIT_BYTES;

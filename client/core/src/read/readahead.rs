@@ -19,8 +19,8 @@ use std::ops::Range;
 
 use rangemap::RangeSet;
 
-/// Maximum window, in bytes.
-const WINDOW_MAX: u64 = 32 << 20;
+/// The largest window that a link with short round trips needs, in bytes.
+pub(super) const WINDOW_MAX: u64 = 32 << 20;
 /// Smallest window, in bytes.
 const WINDOW_MIN: u64 = 512 << 10;
 /// Concurrent reads arrive so far out of order, in bytes.
@@ -48,6 +48,8 @@ pub(super) struct Readahead<T> {
     read: u64,
     /// The bytes that were fetched, and dropped unread after a jump.
     wasted: u64,
+    /// What the link and the memory allow now, in bytes.
+    pub(super) window_max: u64,
 }
 
 struct ReadaheadSegment<T> {
@@ -64,6 +66,7 @@ impl<T> Default for Readahead<T> {
             segments: BTreeMap::new(),
             read: 0,
             wasted: 0,
+            window_max: WINDOW_MAX,
         }
     }
 }
@@ -132,6 +135,12 @@ impl<T: Clone> Readahead<T> {
         self.segments.clear();
     }
 
+    /// Drops all segments of a reader that has paused. When it goes on, its window grows anew.
+    pub(super) fn release(&mut self) {
+        self.segments.clear();
+        self.run.start = self.run.end.saturating_sub(BEHIND).max(self.run.start);
+    }
+
     /// Continues the run, or begins another. Returns the end of the window.
     fn follow_run(&mut self, range: &Range<u64>) -> u64 {
         let (len, is_first) = (range.end - range.start, self.read == 0);
@@ -167,7 +176,7 @@ impl<T: Clone> Readahead<T> {
             (Some(_), _) if end - start > RANDOM_BYTES_MAX.max(len) => (end - start) / 4,
             (Some(_), _) => 0,
         };
-        let ahead = end..end + window.min(WINDOW_MAX);
+        let ahead = end..end + window.min(self.window_max);
         let known = self.delivered.overlapping(&ahead).next();
         known.map_or(ahead.end, |it| it.start.max(end))
     }

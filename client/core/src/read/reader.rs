@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use eggs_cluster::Deadline;
 use eggs_proto::{
     ContentStamp, Cookie, Extent, ExtentBody, InodeId, InodeKind, PAGE_BYTES, Refusal,
 };
@@ -41,8 +40,8 @@ const RELOADS_MAX: u32 = 1;
 /// fails with `NoVersion` rather than mix two versions. That needs a file with more than about 500
 /// fragments, or several minutes.
 ///
-/// The reader detects sequential access and reads ahead, up to 32 MiB. If a disk is slow
-/// or fails, it decodes the missing pages from other blocks.
+/// The reader detects sequential access and reads ahead, as far as its link needs. If a disk is
+/// slow or fails, it decodes the missing pages from other blocks.
 ///
 /// ```no_run
 /// # async fn copy(client: eggs_client::Client, file: eggs_client::InodeId)
@@ -316,15 +315,11 @@ impl FileReader {
             inner.cluster.pace_bytes((end - offset).max(PAGE)).await;
             let begin = |range: Range<u64>, permit| {
                 let source = source.clone();
-                async move {
-                    let deadline = source.client.deadline();
-                    source.read_range(range, Some(permit), deadline).await
-                }
+                async move { source.read_range(range, Some(permit)).await }
             };
             let context = ReadaheadContext {
                 size: source.size,
-                runtime: &inner.runtime,
-                memory: &inner.readers,
+                inner,
                 layout: &source.layout,
             };
             let pending = self.segments.record_read(offset..end, &context, begin);
@@ -340,8 +335,7 @@ impl FileReader {
                     }
                 }
             }
-            let deadline = source.client.deadline();
-            source.read_range(offset..end, None, deadline).await
+            source.read_range(offset..end, None).await
         })
     }
 }
@@ -352,13 +346,12 @@ impl FileSource {
         &self,
         range: Range<u64>,
         permit: Option<OwnedSemaphorePermit>,
-        deadline: Deadline,
     ) -> Result<Bytes, ClientError> {
         let start = range.start / PAGE * PAGE;
         let end = page_up(range.end);
         let len = usize::try_from(end - start).unwrap_or(usize::MAX);
         let (memory, lease) = self.client.inner.buffers.take_buffer(len, permit);
-        let filled = self.fill_pages(start..end, memory, deadline).await?;
+        let filled = self.fill_pages(start..end, memory).await?;
         let (skip, end) = (range.start - start, range.end - start);
         Ok(lease.into_bytes(filled).slice(skip as usize..end as usize))
     }
@@ -368,17 +361,19 @@ impl FileSource {
         &self,
         pages: Range<u64>,
         mut memory: BytesMut,
-        deadline: Deadline,
     ) -> Result<BytesMut, ClientError> {
         let inner = &self.client.inner;
         let mut at = pages.start;
         let mut wanted = Vec::new();
         loop {
-            let extent = self.layout.extent_at(inner, at, deadline).await?;
+            let extent = self
+                .layout
+                .extent_at(inner, at, self.client.deadline())
+                .await?;
             let end = page_up(extent.end());
             let end = end.min(at.saturating_add(PIECE_BYTES)).min(pages.end);
             if end == pages.end && wanted.is_empty() {
-                return self.read_extent(at..end, extent, memory, deadline).await;
+                return self.read_extent(at..end, extent, memory).await;
             }
             let rest = memory.split_off((end - at) as usize);
             wanted.push((at..end, extent, memory));
@@ -389,7 +384,7 @@ impl FileSource {
         }
         let reads = wanted
             .into_iter()
-            .map(|(range, extent, memory)| self.read_extent(range, extent, memory, deadline));
+            .map(|(range, extent, memory)| self.read_extent(range, extent, memory));
         let mut pieces = stream::iter(reads).buffered(PIECES_IN_FLIGHT);
         let mut whole = BytesMut::new();
         while let Some(piece) = pieces.try_next().await? {
@@ -404,12 +399,11 @@ impl FileSource {
         pages: Range<u64>,
         mut extent: Arc<Extent>,
         memory: BytesMut,
-        deadline: Deadline,
     ) -> Result<BytesMut, ClientError> {
         let inner = &self.client.inner;
         let len = (pages.end - pages.start) as usize;
         let mut memory = Some(memory);
-        let mut reloads = 0;
+        let (mut deadline, mut is_first, mut reloads) = (self.client.deadline(), true, 0);
         loop {
             let from = (pages.start - extent.offset).saturating_add(extent.skipped_bytes());
             let to = from.saturating_add(len as u64);
@@ -454,6 +448,10 @@ impl FileSource {
                 }
                 Err(lost) => lost,
             };
+            // A repetition fetches the same pages again, which is no progress.
+            if std::mem::take(&mut is_first) {
+                deadline = lost.deadline.unwrap_or(deadline);
+            }
             if lost.may_recover {
                 if deadline.remaining().is_none_or(|left| left < RETRY_PAUSE) {
                     return Err(lost.into_error(self.file, pages.start, &layout));
@@ -471,7 +469,7 @@ impl FileSource {
             let now = self.layout.extent_at(inner, pages.start, deadline).await?;
             if (now.offset, now.size) != (extent.offset, extent.size) {
                 // An append has merged extents. The pages may lie in several by now.
-                return Box::pin(self.fill_pages(pages, allocate_buffer(len), deadline)).await;
+                return Box::pin(self.fill_pages(pages, allocate_buffer(len))).await;
             }
             extent = now;
         }

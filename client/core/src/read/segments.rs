@@ -1,42 +1,70 @@
 //! Segments of a file that are being read ahead, each by its own task.
 //!
-//! **Invariant:** each segment holds its part of the readahead budget until
+//! **Invariant:** each segment holds its part of the memory pool until
 //! the last reference to its bytes is dropped.
 
 use std::future::Future;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use eggs_trace::inherit;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
-use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::layout::FileLayout;
-use super::readahead::Readahead;
+use super::readahead::{Readahead, WINDOW_MAX};
+use crate::client::Inner;
 use crate::error::ClientError;
+use crate::memory_pool::{MemoryPool, ReadaheadOwner};
 
-/// Unit of the readahead budget, in bytes.
-pub(crate) const PERMIT_BYTES: u64 = 1 << 20;
+/// A slow link still gets a window of several requests, in bytes.
+const SLOW_WINDOW_BYTES: u64 = 4 << 20;
+/// The smallest request for which a reader takes scarce memory, in bytes.
+const PIECE_BYTES_MIN: u64 = 1 << 20;
 
 type ReadResult = Result<Bytes, ClientError>;
 type SharedRead = Shared<BoxFuture<'static, ReadResult>>;
 
 /// The segments of one open file.
 #[derive(Default)]
-pub(super) struct ReadaheadSegments(Mutex<Readahead<SharedRead>>);
+pub(super) struct ReadaheadSegments(Arc<Mutex<ReaderState>>);
+
+#[derive(Default)]
+struct ReaderState {
+    readahead: Readahead<SharedRead>,
+    /// When the last read began or ended.
+    last_read: Option<Instant>,
+    /// Reads that wait for segments.
+    waiting: usize,
+    /// The pool knows this reader.
+    has_memory: bool,
+}
+
+impl ReadaheadOwner for Mutex<ReaderState> {
+    fn release_if_idle(&self, idle: Duration) -> bool {
+        let is_idle = |it: &ReaderState| {
+            it.waiting == 0 && it.last_read.is_none_or(|at| at.elapsed() >= idle)
+        };
+        let Some(mut state) = self.try_lock().filter(|state| is_idle(state)) else {
+            return false;
+        };
+        state.readahead.release();
+        state.has_memory = false;
+        true
+    }
+}
 
 /// What readahead needs to know about the file and the client.
 pub(super) struct ReadaheadContext<'a> {
     /// Size of the file, in bytes.
     pub(super) size: u64,
-    pub(super) runtime: &'a Handle,
-    /// Readahead budget: one permit per [`PERMIT_BYTES`].
-    pub(super) memory: &'a Arc<Semaphore>,
+    pub(super) inner: &'a Inner,
     pub(super) layout: &'a FileLayout,
 }
 
@@ -54,23 +82,38 @@ impl ReadaheadSegments {
     where
         F: Future<Output = ReadResult> + Send + 'static,
     {
+        let Inner {
+            memory,
+            downloads,
+            runtime,
+            ..
+        } = context.inner;
+        let state = &mut *self.0.lock();
+        let wanted = downloads.stream_bytes(WINDOW_MAX).max(SLOW_WINDOW_BYTES);
+        memory.release_idle_readers(wanted);
+        state.readahead.window_max = wanted.min(memory.reader_share());
+        state.last_read = Some(Instant::now());
+        let has_memory = &mut state.has_memory;
         let request = |wanted: Range<u64>| {
             let border = context
                 .layout
                 .end_of_extent(wanted.start)
                 .unwrap_or(u64::MAX);
-            let (piece, permit) =
-                take_permit(wanted.start..wanted.end.min(border), context.memory)?;
+            let (piece, permit) = take_permit(wanted.start..wanted.end.min(border), memory)?;
+            if !std::mem::replace(has_memory, true) {
+                memory.add_reader(Arc::<Mutex<ReaderState>>::downgrade(&self.0));
+            }
             let end = piece.end;
-            let task = AbortOnDropHandle::new(context.runtime.spawn(inherit(begin(piece, permit))));
+            let task = AbortOnDropHandle::new(runtime.spawn(inherit(begin(piece, permit))));
             let arriving = task.map(|joined| joined.map_err(|_| ClientError::shutting_down())?);
             Some((end, arriving.boxed().shared()))
         };
-        let (start, parts) = self
-            .0
-            .lock()
+        let (start, parts) = state
+            .readahead
             .record_read(range.clone(), context.size, request)?;
+        state.waiting += 1;
         Some(PendingRange {
+            reader: self.0.clone(),
             start,
             parts,
             range,
@@ -79,37 +122,44 @@ impl ReadaheadSegments {
 
     /// Drops all segments after a failure, so that the next read starts anew.
     pub(super) fn clear(&self) {
-        self.0.lock().clear();
+        self.0.lock().readahead.clear();
     }
 }
 
-/// Shrinks a range to what the readahead budget allows, and takes its permit.
+/// Shrinks a range to what the memory pool allows, and takes its permit.
 fn take_permit(
     mut piece: Range<u64>,
-    memory: &Arc<Semaphore>,
+    memory: &MemoryPool,
 ) -> Option<(Range<u64>, OwnedSemaphorePermit)> {
     loop {
-        let permits = (piece.end - piece.start).div_ceil(PERMIT_BYTES);
-        let permits = u32::try_from(permits).unwrap_or(u32::MAX);
-        match memory.clone().try_acquire_many_owned(permits) {
-            Ok(permit) => return Some((piece, permit)),
-            Err(_) if permits <= 1 => return None,
-            Err(_) => piece.end = piece.start + u64::from(permits / 2) * PERMIT_BYTES,
+        let bytes = piece.end - piece.start;
+        match memory.try_read_ahead(bytes) {
+            Some(permit) => return Some((piece, permit)),
+            None if bytes <= PIECE_BYTES_MIN => return None,
+            None => piece.end = piece.start + bytes.div_ceil(PIECE_BYTES_MIN) / 2 * PIECE_BYTES_MIN,
         }
     }
 }
 
 /// The segments that cover a range.
 pub(super) struct PendingRange {
+    reader: Arc<Mutex<ReaderState>>,
     /// Position of the first segment.
     start: u64,
     parts: Vec<SharedRead>,
     range: Range<u64>,
 }
 
+impl Drop for PendingRange {
+    fn drop(&mut self) {
+        let mut state = self.reader.lock();
+        (state.waiting, state.last_read) = (state.waiting - 1, Some(Instant::now()));
+    }
+}
+
 impl PendingRange {
     /// Waits for the bytes of the range.
-    pub(super) async fn wait_for_bytes(self) -> ReadResult {
+    pub(super) async fn wait_for_bytes(mut self) -> ReadResult {
         let skip = (self.range.start - self.start) as usize;
         let len = (self.range.end - self.range.start) as usize;
         if let [only] = &self.parts[..] {
@@ -118,7 +168,7 @@ impl PendingRange {
         }
         let mut whole = BytesMut::with_capacity(len);
         let mut skip = skip;
-        for part in self.parts {
+        for part in std::mem::take(&mut self.parts) {
             let segment = part.await?;
             let left = len - whole.len();
             let end = (skip + left).min(segment.len());

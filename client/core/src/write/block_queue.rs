@@ -4,13 +4,12 @@
 //! **Invariant:** a disk has a queue exactly while a task sends its blocks.
 
 use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::block::{BlockReply, BlockRequest, WriteOrder};
 use eggs_proto::{DiskId, MacTag, WRITE_BLOCKS_MAX};
-use eggs_rpc::Payload;
+use eggs_rpc::{CallProgress, Payload};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -28,8 +27,15 @@ type WriteResult = Result<MacTag, ClientError>;
 /// The small blocks that wait for each disk. The memory of writers bounds them.
 #[derive(Default)]
 pub(crate) struct BlockQueues {
-    disks: Mutex<HashMap<DiskId, Vec<QueuedBlock>>>,
+    disks: Mutex<HashMap<DiskId, DiskQueue>>,
     pub(super) groups: UploadGroups,
+}
+
+#[derive(Default)]
+struct DiskQueue {
+    blocks: Vec<QueuedBlock>,
+    /// Of the request that is under way.
+    progress: CallProgress,
 }
 
 struct QueuedBlock {
@@ -48,13 +54,14 @@ impl BlockQueues {
             .disks
             .lock()
             .get(&disk_id)?
+            .blocks
             .first()
             .and_then(|it| it.start.clone());
         if let Some(start) = start {
             start.cancelled().await;
         }
         let mut all = self.disks.lock();
-        let queue = all.get_mut(&disk_id)?;
+        let queue = &mut all.get_mut(&disk_id)?.blocks;
         queue.retain(|block| !block.reply.is_closed());
         if queue.is_empty() {
             all.remove(&disk_id);
@@ -65,20 +72,23 @@ impl BlockQueues {
 }
 
 impl Inner {
-    /// Sends a block once, and returns its proof.
+    /// Sends a block once, and returns its proof. `watch` gets the progress of its request.
     pub(super) async fn send_block(
         &self,
         order: WriteOrder,
         bytes: Payload,
         timeout: Duration,
+        watch: impl FnOnce(&CallProgress),
     ) -> WriteResult {
         let disk_id = order.facts.disk_id;
         let Some(inner) = self
             .shared_handle()
             .filter(|_| bytes.len() <= QUEUED_BYTES_MAX)
         else {
+            let progress = CallProgress::default();
+            watch(&progress);
             return self
-                .request_writes(vec![order], bytes, timeout)
+                .request_writes(vec![order], bytes, timeout, &progress)
                 .await?
                 .swap_remove(0);
         };
@@ -90,24 +100,24 @@ impl Inner {
             reply,
             start: self.block_queues.groups.start_signal(),
         };
-        match self.block_queues.disks.lock().entry(disk_id) {
-            Entry::Occupied(queue) => queue.into_mut().push(block),
-            Entry::Vacant(none) => {
-                none.insert(vec![block]);
-                self.runtime
-                    .spawn(eggs_trace::inherit(inner.send_queue(disk_id)));
-            }
+        {
+            let mut queues = self.block_queues.disks.lock();
+            let queue = queues.entry(disk_id).or_insert_with(|| {
+                let queue = DiskQueue::default();
+                let sending = inner.send_queue(disk_id, queue.progress.clone());
+                self.runtime.spawn(eggs_trace::inherit(sending));
+                queue
+            });
+            queue.blocks.push(block);
+            watch(&queue.progress);
         }
-        match tokio::time::timeout(timeout, replied).await {
-            Ok(answer) => answer.unwrap_or_else(|_| Err(ClientError::shutting_down())),
-            Err(_) => Err(ClientError::Deadline {
-                what: format!("disk {disk_id}"),
-            }),
-        }
+        replied
+            .await
+            .unwrap_or_else(|_| Err(ClientError::shutting_down()))
     }
 
-    async fn send_queue(self: Arc<Self>, disk_id: DiskId) {
-        while let Some(batch) = self.block_queues.next_batch(disk_id).await {
+    async fn send_queue(self: Arc<Self>, disk_id: DiskId, progress: CallProgress) {
+        while let Some(mut batch) = self.block_queues.next_batch(disk_id).await {
             let orders = batch.iter().map(|block| block.order).collect();
             let parts = Vec::from_iter(batch.iter().flat_map(|block| block.bytes.parts()).cloned());
             let timeout = batch
@@ -116,7 +126,15 @@ impl Inner {
                 .max()
                 .unwrap_or_default();
 
-            let results = self.request_writes(orders, parts.into(), timeout).await;
+            let results = self
+                .request_writes(orders, parts.into(), timeout, &progress)
+                .await;
+            // The blocks that wait would each time out in turn.
+            if let Err(ClientError::Deadline { .. }) = results
+                && let Some(queue) = self.block_queues.disks.lock().get_mut(&disk_id)
+            {
+                batch.append(&mut queue.blocks);
+            }
             let results = results.unwrap_or_else(|error| vec![Err(error); batch.len()]);
             for (block, result) in batch.into_iter().zip(results) {
                 let _may_have_moved = block.reply.send(result);
@@ -130,6 +148,7 @@ impl Inner {
         orders: Vec<WriteOrder>,
         bytes: Payload,
         timeout: Duration,
+        progress: &CallProgress,
     ) -> Result<Vec<WriteResult>, ClientError> {
         let (disk_id, count) = (orders[0].facts.disk_id, orders.len());
         let request = match orders[..] {
@@ -147,7 +166,11 @@ impl Inner {
             _ => BlockRequest::WriteMany { orders },
         };
         let refused = |refusal| ClientError::Block { disk_id, refusal };
-        match self.call_block(disk_id, &request, bytes, timeout).await?.0 {
+        match self
+            .call_block(disk_id, &request, bytes, timeout, progress)
+            .await?
+            .0
+        {
             BlockReply::Written { proof } if count == 1 => Ok(vec![Ok(proof)]),
             BlockReply::WrittenMany { proofs } if proofs.len() == count => {
                 Ok(proofs.into_iter().map(|it| it.map_err(refused)).collect())

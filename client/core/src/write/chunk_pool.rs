@@ -1,34 +1,30 @@
-//! Memory of writers: reused chunks, and a budget that all writers of a client share.
+//! Memory of writers: reused chunks.
 //!
 //! Allocating large buffers anew costs more than filling them, because the kernel clears their
 //! pages. So the pool keeps used chunks.
 //!
-//! **Invariant:** a chunk holds its part of the budget until the last reference to its bytes is
+//! **Invariant:** a chunk holds its part of the memory pool until the last reference to its bytes is
 //! dropped. That may be a request to a slow server.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_proto::PAGE_BYTES;
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+
+use crate::memory_pool::{UNIT_BYTES, WritePermit};
 
 /// Size of a chunk, in bytes.
-pub(super) const CHUNK_BYTES: usize = 256 << 10;
+pub(super) const CHUNK_BYTES: usize = UNIT_BYTES;
 /// With room to begin at a page: see [`eggs_rpc::payload_buffer`].
 const ALLOCATED_BYTES: usize = CHUNK_BYTES + PAGE_BYTES;
 /// Maximum number of idle chunks: as many as one extent returns at once.
 const KEPT_MAX: usize = (32 << 20) / CHUNK_BYTES;
-/// How long to wait for other writers to release memory.
-const WAIT: Duration = Duration::from_millis(200);
 
-/// The memory of all writers.
+/// The idle chunks of all writers.
 #[derive(Debug)]
 pub(crate) struct ChunkPool {
-    /// One permit per chunk.
-    budget: Arc<Semaphore>,
+    kept_max: usize,
     kept: Mutex<Vec<Box<[u8]>>>,
 }
 
@@ -40,29 +36,20 @@ pub(super) struct Chunk {
     start: usize,
     len: usize,
     chunks: Arc<ChunkPool>,
-    _permit: Option<OwnedSemaphorePermit>,
+    _permit: Option<Arc<WritePermit>>,
 }
 
-#[derive(Debug)]
-pub(super) struct BudgetPermit(OwnedSemaphorePermit);
-
 impl ChunkPool {
-    pub(crate) fn new(budget_bytes: usize) -> Arc<Self> {
-        let chunks = (budget_bytes / CHUNK_BYTES).min(Semaphore::MAX_PERMITS);
+    /// The idle chunks take at most so many bytes.
+    pub(crate) fn new(limit_bytes: u64) -> Arc<Self> {
         Arc::new(Self {
-            budget: Arc::new(Semaphore::new(chunks)),
+            kept_max: (limit_bytes / CHUNK_BYTES as u64).min(KEPT_MAX as u64) as usize,
             kept: Mutex::default(),
         })
     }
 
-    /// Waits for a part of the budget. Returns `None` after 200 ms.
-    pub(super) async fn reserve_budget(&self, chunks: u32) -> Option<BudgetPermit> {
-        let permit = self.budget.clone().acquire_many_owned(chunks);
-        timeout(WAIT, permit).await.ok()?.ok().map(BudgetPermit)
-    }
-
     /// Returns an empty chunk that holds the permit.
-    pub(super) fn empty_chunk(self: &Arc<Self>, permit: Option<BudgetPermit>) -> Chunk {
+    pub(super) fn empty_chunk(self: &Arc<Self>, permit: Option<Arc<WritePermit>>) -> Chunk {
         let kept = self.kept.lock().pop();
         let bytes = kept.unwrap_or_else(|| vec![0; ALLOCATED_BYTES].into_boxed_slice());
         Chunk {
@@ -70,7 +57,7 @@ impl ChunkPool {
             bytes,
             len: 0,
             chunks: self.clone(),
-            _permit: permit.map(|permit| permit.0),
+            _permit: permit,
         }
     }
 
@@ -96,6 +83,11 @@ impl Chunk {
     /// Returns the remaining capacity, in bytes.
     pub(super) fn spare_bytes(&self) -> usize {
         self.bytes.len().min(CHUNK_BYTES) - self.len
+    }
+
+    /// Makes the chunk full, with arbitrary content.
+    pub(super) const fn fill(&mut self) {
+        self.len = CHUNK_BYTES;
     }
 
     /// Appends as much as fits and returns the rest.
@@ -126,7 +118,7 @@ impl Drop for Chunk {
     fn drop(&mut self) {
         let bytes = std::mem::take(&mut self.bytes);
         let mut kept = self.chunks.kept.lock();
-        if bytes.len() == ALLOCATED_BYTES && kept.len() < KEPT_MAX {
+        if bytes.len() == ALLOCATED_BYTES && kept.len() < self.chunks.kept_max {
             kept.push(bytes);
         }
     }
@@ -136,32 +128,9 @@ impl Drop for Chunk {
 mod tests {
     use super::*;
 
-    fn free(chunks: &ChunkPool) -> usize {
-        chunks.budget.available_permits()
-    }
-
-    #[tokio::test]
-    async fn a_share_is_held_until_the_last_bytes_are_gone() {
-        let chunks = ChunkPool::new(3 * CHUNK_BYTES);
-        let permit = chunks.reserve_budget(2).await;
-        assert!(permit.is_some());
-        assert!(
-            chunks.reserve_budget(2).await.is_none(),
-            "more than there is"
-        );
-        let mut chunk = chunks.empty_chunk(permit);
-        assert_eq!(chunk.append(b"1234"), b"");
-        let bytes = chunk.freeze();
-        let part = bytes.slice(1..3);
-        drop(bytes);
-        assert_eq!((&part[..], free(&chunks)), (&b"23"[..], 1));
-        drop(part);
-        assert_eq!(free(&chunks), 3);
-    }
-
     #[test]
     fn memory_is_used_again_and_not_hoarded() {
-        let chunks = ChunkPool::new(0);
+        let chunks = ChunkPool::new(u64::MAX);
         let first = chunks.empty_chunk(None);
         let address = first.as_ref().as_ptr();
         drop(first);

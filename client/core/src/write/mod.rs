@@ -1,7 +1,8 @@
 //! Writing files. A stream of bytes becomes extents, and a visible file when it is published.
 //!
 //! The writer buffers up to one extent of the policy. The uploader, a separate task, encodes each
-//! extent, asks the shard to place its blocks, and stores up to two extents concurrently.
+//! extent, asks the shard to place its blocks, and stores as many extents at once as its
+//! link needs, at least two.
 //!
 //! The first placement also creates the file. Each later one carries the proofs of an earlier
 //! extent, and publishing carries the last ones. So a file costs one metadata request per extent,
@@ -50,5 +51,5 @@ pub use edit_plan::ChangedRanges;
 pub(crate) use inode_pool::InodePools;
 pub(crate) use preallocations::PreallocationPools;
 pub use publish::{Publication, Published};
-pub(crate) use write_block::write_block;
+pub(crate) use write_block::{RENEW_AFTER, write_block};
 pub use writer::FileWriter;

@@ -104,7 +104,8 @@ impl FileWriter {
         &mut self,
     ) -> Result<Option<PreallocatedExtent>, ClientError> {
         let size = self.len();
-        if !self.reserved || size > self.tail.len() as u64 || size > PREALLOCATED_BLOCK_BYTES_MAX {
+        let is_in_memory = size == self.tail.len() as u64 && self.tail.spooled_chunks() == 0;
+        if !self.reserved || !is_in_memory || size > PREALLOCATED_BLOCK_BYTES_MAX {
             return Ok(None);
         }
         let policies = self.policies().await?;

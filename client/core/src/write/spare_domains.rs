@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use eggs_proto::shard::PlacedBlock;
-use eggs_proto::{ClusterMap, DiskId, FailureDomainId, PLACEMENT_SLACK_BYTES};
+use eggs_proto::{
+    ClusterMap, DiskId, DiskInfo, FailureDomainId, PLACEMENT_SLACK_BYTES, StorageClass,
+};
 
 /// Whether a spare domain was available.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,16 +36,25 @@ impl SpareDomains {
         let count = map
             .disks
             .iter()
-            .filter(|info| {
-                info.class == class
-                    && info.state.takes_writes()
-                    && info.available_bytes >= space
-                    && !exclusions.contains(&info.disk_id)
-                    && used.insert(info.domain)
-            })
+            .filter(|info| takes_block(info, class, space, exclusions) && used.insert(info.domain))
             .take(placed.len())
             .count();
         Self(AtomicUsize::new(count))
+    }
+
+    /// Returns true if the failure domain of a block has another disk for it. Moving it there takes
+    /// no spare domain.
+    pub(super) fn has_sibling(
+        map: &ClusterMap,
+        place: &PlacedBlock,
+        exclusions: &[DiskId],
+    ) -> bool {
+        let space = place.facts.size.saturating_add(PLACEMENT_SLACK_BYTES);
+        map.disk(place.facts.disk_id).is_some_and(|own| {
+            let mut others = map.disks.iter().filter(|it| it.disk_id != own.disk_id);
+            others
+                .any(|it| it.domain == own.domain && takes_block(it, own.class, space, exclusions))
+        })
     }
 
     /// Takes one spare domain, if any remains.
@@ -59,12 +70,16 @@ impl SpareDomains {
     }
 }
 
+fn takes_block(disk: &DiskInfo, class: StorageClass, space: u64, exclusions: &[DiskId]) -> bool {
+    disk.class == class
+        && disk.state.takes_writes()
+        && disk.available_bytes >= space
+        && !exclusions.contains(&disk.disk_id)
+}
+
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{
-        BlockFacts, BlockId, Checksum, DiskInfo, DiskState, MacTag, NodeId, ProcessRole,
-        StorageClass, Time,
-    };
+    use eggs_proto::{BlockFacts, BlockId, Checksum, DiskState, MacTag, NodeId, ProcessRole, Time};
 
     use super::*;
 

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use eggs_cluster::Deadline;
+use eggs_proto::block::BlockRefusal;
 use eggs_proto::shard::{ExtentProofs, PlacedBlock, ReplaceBlocks};
 use eggs_proto::{Checksum, DiskId, EXCLUDE_MAX, MacTag, Refusal};
 use eggs_rpc::Payload;
@@ -19,8 +19,9 @@ use super::exclusions::avoided_disks;
 use super::spare_domains::{SpareDomain, SpareDomains};
 use super::stragglers::{StragglerAction, StragglerDetector};
 use super::transient::TransientFile;
-use super::write_block::write_block;
+use super::write_block::{RENEW_AFTER, write_block};
 use crate::error::ClientError;
+use crate::flow::{IdleDeadline, Lateness, LinkTransfer};
 use crate::health::DiskFault;
 
 /// Maximum number of disks to try per block.
@@ -35,7 +36,7 @@ pub(super) async fn store_blocks(
     encoded: EncodedExtent,
     placed: Vec<PlacedBlock>,
 ) -> Result<ExtentProofs, ClientError> {
-    let deadline = transient.client.deadline();
+    let deadline = IdleDeadline::new(transient.client.deadline());
     let count = encoded.blocks.len();
     let scheme = encoded.layout.scheme;
     let mut proofs: Vec<Option<MacTag>> = vec![None; count];
@@ -61,14 +62,18 @@ pub(super) async fn store_blocks(
         .collect();
     drop(encoded);
     let mut problem = None;
-    while let Some(outcome) = writes.next().await {
-        match outcome {
-            Ok((index, proof)) => {
-                proofs[usize::from(index)] = Some(proof);
-                store.stragglers.set_stored(proofs.iter().flatten().count());
+    let storing = async {
+        while let Some(outcome) = writes.next().await {
+            match outcome {
+                Ok((index, proof)) => proofs[usize::from(index)] = Some(proof),
+                Err(error) => problem = Some(error),
             }
-            Err(error) => problem = Some(error),
         }
+    };
+    tokio::select! {
+        biased;
+        () = storing => {}
+        never = transient.keep_alive_for_ever() => match never {},
     }
     drop(writes);
     let stored = proofs.iter().flatten().count();
@@ -95,7 +100,7 @@ pub(super) async fn store_blocks(
 struct ExtentStore<'a> {
     transient: &'a TransientFile,
     offset: u64,
-    deadline: Deadline,
+    deadline: IdleDeadline,
     /// Serializes replacements, because the shard refuses concurrent ones for the same extent.
     replacing: Mutex<()>,
     stragglers: StragglerDetector,
@@ -118,6 +123,18 @@ enum WriteOutcome {
     /// The others were much faster, and there is no spare domain. The extent does without this
     /// block.
     GivenUp,
+    /// The block has waited or travelled for so long that it needs a new capability.
+    Outdated,
+}
+
+/// One attempt to write a block.
+#[derive(Clone, Copy)]
+struct WriteAttempt<'a> {
+    deadline: &'a IdleDeadline,
+    /// When the shard issued the capability.
+    placed_at: Instant,
+    is_first: bool,
+    is_last: bool,
 }
 
 impl ExtentStore<'_> {
@@ -131,20 +148,40 @@ impl ExtentStore<'_> {
         block: Payload,
         checksum: Checksum,
     ) -> Result<(u8, MacTag), ClientError> {
-        let mut tried = Vec::new();
+        let (mut tried, mut placed_at, mut renewals) = (Vec::new(), Instant::now(), 0);
         loop {
             // The shard does not know these for a preallocated block.
             (place.facts.size, place.facts.checksum) = (block.len() as u64, checksum);
             let disk_id = place.facts.disk_id;
-            if !tried.contains(&disk_id) {
+            // To send the block to the same disk again is no progress of the extent.
+            let repeated = tried
+                .contains(&disk_id)
+                .then(|| IdleDeadline::new(self.deadline.get()));
+            if repeated.is_none() {
                 tried.push(disk_id);
             }
-            let last = tried.len() >= TRIES_MAX || self.deadline.remaining().is_none();
+            let last =
+                tried.len() + renewals >= TRIES_MAX || self.deadline.get().remaining().is_none();
+            let attempt = WriteAttempt {
+                deadline: repeated.as_ref().unwrap_or(&self.deadline),
+                placed_at,
+                is_first: tried.len() == 1,
+                is_last: last,
+            };
             let (file, offset) = (self.transient.file, self.offset);
             let disk_health = &self.transient.client.inner.disk_health;
             let mut is_unanswered = false;
-            let spare_domains = match self.write_or_overtake(&place, block.clone(), last).await {
+            let spare_domains = match self.try_disk(&mut place, block.clone(), attempt).await {
                 WriteOutcome::Proved(proof) => return Ok((place.index, proof)),
+                WriteOutcome::Outdated => {
+                    place = self
+                        .place_again(place.index, Vec::new())
+                        .await?
+                        .ok_or(NOWHERE)?;
+                    (placed_at, renewals) = (Instant::now(), renewals + 1);
+                    tried.retain(|it| *it != disk_id);
+                    continue;
+                }
                 WriteOutcome::Overtaken => {
                     disk_health.record_fault(disk_id, DiskFault::WriteSlow);
                     tracing::info!(%disk_id, %file, offset, "a block write is slow; moving the block to another disk");
@@ -172,11 +209,15 @@ impl ExtentStore<'_> {
             };
             let replaced = self.replace_disk(place.index, &tried, spare_domains).await;
             place = match replaced {
-                Ok(Some(new)) => new,
+                Ok(Some(new)) => {
+                    placed_at = Instant::now();
+                    new
+                }
                 Ok(None) => return Err(NOWHERE.into()),
                 Err(ClientError::Refused(Refusal::NoSpace { .. })) if is_unanswered => {
                     let pause = self
                         .deadline
+                        .get()
                         .attempt_timeout(RESTART_PAUSE)
                         .unwrap_or_default();
                     tokio::time::sleep(pause).await;
@@ -187,34 +228,85 @@ impl ExtentStore<'_> {
         }
     }
 
+    /// Waits for the link, and writes to one disk.
+    async fn try_disk(
+        &self,
+        place: &mut PlacedBlock,
+        block: Payload,
+        attempt: WriteAttempt<'_>,
+    ) -> WriteOutcome {
+        let inner = &self.transient.client.inner;
+        let transfer = inner.uploads.prepare_transfer(block.len() as u64);
+        if let Err(error) = transfer.begin(attempt.deadline).await {
+            return WriteOutcome::Failed(error);
+        }
+        if attempt.placed_at.elapsed() >= RENEW_AFTER {
+            match Box::pin(self.place_again(place.index, Vec::new())).await {
+                Ok(Some(new)) => *place = new,
+                Ok(None) => return WriteOutcome::Failed(NOWHERE.into()),
+                Err(error) => tracing::debug!(%error, "cannot renew the capability of a block"),
+            }
+        }
+        let began = Instant::now();
+        let outcome = self
+            .write_or_overtake(place, block, &transfer, attempt)
+            .await;
+        match outcome {
+            WriteOutcome::Proved(_) => self.stragglers.note_stored(began.elapsed()),
+            WriteOutcome::Failed(ClientError::Block {
+                refusal: BlockRefusal::Expired,
+                ..
+            }) if !attempt.is_last && attempt.placed_at.elapsed() >= RENEW_AFTER => {
+                return WriteOutcome::Outdated;
+            }
+            WriteOutcome::Failed(_)
+            | WriteOutcome::Overtaken
+            | WriteOutcome::GivenUp
+            | WriteOutcome::Outdated => {}
+        }
+        outcome
+    }
+
     /// Writes to one disk until the block counts as a straggler.
     async fn write_or_overtake(
         &self,
         place: &PlacedBlock,
         block: Payload,
-        last_try: bool,
+        transfer: &LinkTransfer<'_>,
+        attempt: WriteAttempt<'_>,
     ) -> WriteOutcome {
         let inner = &self.transient.client.inner;
-        let began = Instant::now();
-        let mut writing = std::pin::pin!(write_block(inner, place, block, self.deadline));
-        let ended = |written| match written {
-            Ok(proof) => WriteOutcome::Proved(proof),
-            Err(error) => WriteOutcome::Failed(error),
+        let writing = write_block(inner, place, block, transfer, attempt.deadline);
+        let overtaking = async {
+            if !attempt.is_last {
+                let lateness = self
+                    .stragglers
+                    .wait_until_straggling(transfer, StragglerAction::Move)
+                    .await;
+                if lateness == Lateness::Slow {
+                    inner.suspect_slow_link(place.facts.disk_id);
+                }
+                // If a second disk of the host is late as well, the host is the cause.
+                let tries_sibling = attempt.is_first
+                    && lateness == Lateness::Silent
+                    && SpareDomains::has_sibling(
+                        &inner.cluster.map(),
+                        place,
+                        &to_avoid(self.transient),
+                    );
+                if tries_sibling || self.spares.take_spare() == SpareDomain::Taken {
+                    return WriteOutcome::Overtaken;
+                }
+            }
+            self.stragglers
+                .wait_until_straggling(transfer, StragglerAction::GiveUp)
+                .await;
+            WriteOutcome::GivenUp
         };
         tokio::select! {
             biased;
-            written = &mut writing => return ended(written),
-            () = self.stragglers.wait_until_straggling(began, StragglerAction::Move), if !last_try => {
-                match self.spares.take_spare() {
-                    SpareDomain::Taken => return WriteOutcome::Overtaken,
-                    SpareDomain::None => {}
-                }
-            }
-        }
-        tokio::select! {
-            biased;
-            written = writing => ended(written),
-            () = self.stragglers.wait_until_straggling(began, StragglerAction::GiveUp) => WriteOutcome::GivenUp,
+            written = writing => written.map_or_else(WriteOutcome::Failed, WriteOutcome::Proved),
+            outcome = overtaking => outcome,
         }
     }
 
@@ -230,7 +322,6 @@ impl ExtentStore<'_> {
         tried: &[DiskId],
         spare_domains: SpareDomain,
     ) -> Result<Option<PlacedBlock>, ClientError> {
-        let _alone = self.replacing.lock().await;
         let transient = self.transient;
         let inner = &transient.client.inner;
         let mut exclude = match spare_domains {
@@ -240,6 +331,17 @@ impl ExtentStore<'_> {
         exclude.retain(|disk_id| !tried.contains(disk_id));
         exclude.truncate(EXCLUDE_MAX.saturating_sub(tried.len()));
         exclude.extend_from_slice(tried);
+        self.place_again(index, exclude).await
+    }
+
+    /// Gives a block a new place and capability. Without exclusions it may stay on its disk.
+    async fn place_again(
+        &self,
+        index: u8,
+        exclude: Vec<DiskId>,
+    ) -> Result<Option<PlacedBlock>, ClientError> {
+        let _alone = self.replacing.lock().await;
+        let (transient, inner) = (self.transient, &self.transient.client.inner);
         let change = ReplaceBlocks {
             file: transient.file,
             cookie: transient.cookie,
@@ -248,7 +350,7 @@ impl ExtentStore<'_> {
             exclude,
         };
         let shard = transient.file.shard();
-        let placed = inner.change(shard, change, self.deadline).await?;
+        let placed = inner.change(shard, change, self.deadline.get()).await?;
         Ok(placed.into_iter().find(|new| new.index == index))
     }
 }

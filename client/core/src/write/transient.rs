@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use eggs_proto::shard::{
     AbortTransient, CertifyExtent, CreateTransient, CreateWithExtent, ExtentProofs, KeepAlive,
@@ -13,6 +14,9 @@ use eggs_trace::inherit;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::raw::shard::unexpected_reply;
+
+/// Time without a change after which a writer extends the deadline of its file.
+pub(super) const KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(120);
 
 /// A transient file. Dropping the last handle aborts it in the background, unless it was settled.
 pub(super) struct TransientFile {
@@ -115,13 +119,23 @@ impl TransientFile {
         self.settled.store(true, Ordering::Release);
     }
 
-    /// Extends the deadline of the file.
-    pub(super) async fn keep_alive(&self) -> Result<(), ClientError> {
+    /// Extends the deadline of the file again and again, while its blocks travel.
+    pub(super) async fn keep_alive_for_ever(&self) -> std::convert::Infallible {
+        loop {
+            tokio::time::sleep(KEEP_ALIVE_PERIOD).await;
+            Box::pin(self.keep_alive()).await;
+        }
+    }
+
+    /// Extends the deadline of the file. A later call makes up for a failure.
+    pub(super) async fn keep_alive(&self) {
         let change = KeepAlive {
             file: self.file,
             cookie: self.cookie,
         };
-        self.client.shard_change(self.file.shard(), change).await
+        if let Err(error) = self.client.shard_change(self.file.shard(), change).await {
+            tracing::debug!(file = %self.file, %error, "cannot extend the deadline of a transient file");
+        }
     }
 
     pub(super) async fn abort(&self) -> Result<(), ClientError> {

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use eggs_proto::shard::{
     AddExtent, AddHole, AddInline, ChangeRequest, ExtentProofs, NewExtent, PlacedBlock,
@@ -18,14 +17,13 @@ use super::exclusions::{PlacementNeeds, avoided_disks, choose_exclusions};
 use super::piece::PieceContent;
 use super::rope::ChunkRope;
 use super::store_blocks::store_blocks;
-use super::transient::{NewFile, TransientFile};
+use super::transient::{KEEP_ALIVE_PERIOD, NewFile, TransientFile};
 use super::uploader::{FilePiece, UploadJob, UploadProgress};
 use crate::error::ClientError;
 
-/// Maximum number of extents per file to store concurrently.
-const IN_FLIGHT_MAX: usize = 2;
-/// Idle time after which the task extends the deadline of the file.
-const IDLE: Duration = Duration::from_secs(120);
+/// A file stores at least so many extents at once, and more if its round trips are long.
+const IN_FLIGHT_MIN: usize = 2;
+const IN_FLIGHT_MAX: usize = 16;
 /// Larger pieces are encoded on a blocking thread, in bytes.
 const ENCODE_ELSEWHERE: usize = 256 << 10;
 
@@ -57,7 +55,7 @@ impl UploadWorker {
 
     pub(super) async fn run(mut self, mut jobs: mpsc::Receiver<UploadJob>) {
         loop {
-            match timeout(IDLE, jobs.recv()).await {
+            match timeout(KEEP_ALIVE_PERIOD, jobs.recv()).await {
                 Ok(Some(UploadJob::Store(piece, request))) => {
                     if self.progress.check().is_ok()
                         && let Err(error) = request.scope(self.store_piece(piece)).await
@@ -68,11 +66,15 @@ impl UploadWorker {
                 // Sending fails if the writer was dropped. Then the reply does not matter.
                 Ok(Some(UploadJob::Drain(told))) => {
                     self.wait_for_stores(0).await;
+                    // The request that publishes the file carries only a few proofs.
+                    if let Err(error) = self.certify_extents(IN_FLIGHT_MIN).await {
+                        self.progress.fail(error);
+                    }
                     let _ = told.send(self.proved.iter().cloned().collect());
                 }
                 Ok(Some(UploadJob::Certify(told))) => {
                     self.wait_for_stores(0).await;
-                    let _ = told.send(self.certify_extents().await);
+                    let _ = told.send(self.certify_extents(0).await);
                 }
                 Ok(None) => return,
                 Err(_idle) => self.keep_alive().await,
@@ -81,10 +83,8 @@ impl UploadWorker {
     }
 
     async fn keep_alive(&self) {
-        if let Some(transient) = self.transient.get()
-            && let Err(error) = transient.keep_alive().await
-        {
-            tracing::debug!(file = %transient.file, %error, "cannot extend the deadline of a transient file");
+        if let Some(transient) = self.transient.get() {
+            transient.keep_alive().await;
         }
     }
 
@@ -108,9 +108,10 @@ impl UploadWorker {
         }
     }
 
-    /// Sends all proofs to the shard.
-    async fn certify_extents(&mut self) -> Result<(), ClientError> {
-        while let Some(proofs) = self.proved.front().cloned() {
+    /// Sends the proofs to the shard, all but the last `kept`.
+    async fn certify_extents(&mut self, kept: usize) -> Result<(), ClientError> {
+        while self.proved.len() > kept {
+            let proofs = self.proved[0].clone();
             self.ensure_file().await?.certify_extent(proofs).await?;
             self.proved.pop_front();
         }
@@ -150,7 +151,10 @@ impl UploadWorker {
                 .await?;
             }
             PieceContent::Blocks(bytes) => {
-                self.wait_for_stores(IN_FLIGHT_MAX - 1).await;
+                let needed = self.plan.client.inner.uploads.stream_bytes(0)
+                    / piece.policies.extent_bytes_max();
+                let in_flight = (needed as usize / 2).clamp(IN_FLIGHT_MIN, IN_FLIGHT_MAX);
+                self.wait_for_stores(in_flight - 1).await;
                 self.progress.check()?;
                 let encoding = self.encode(bytes, piece.policies);
                 let encoded = fallible_step(|| "encode".to_owned(), encoding).await?;

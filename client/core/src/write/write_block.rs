@@ -3,46 +3,58 @@
 use std::time::Duration;
 
 use eggs_cluster::{Backoff, Deadline};
-use eggs_proto::MacTag;
 use eggs_proto::block::{BlockRefusal, WriteOrder};
 use eggs_proto::shard::PlacedBlock;
-use eggs_rpc::Payload;
+use eggs_proto::{CAPABILITY_MS, MacTag};
+use eggs_rpc::{CallProgress, Payload};
 
 use crate::client::Inner;
 use crate::error::ClientError;
+use crate::flow::{IdleDeadline, LinkTransfer};
 
-/// Time-out of a write, plus one second per MiB.
+/// A write fails after this time without progress, plus one second per MiB for its disk.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// A capability of this age is replaced before its block sets out.
+pub(crate) const RENEW_AFTER: Duration = Duration::from_millis(CAPABILITY_MS / 3);
 
-/// Writes a block and returns its proof. Retries while the disk is overloaded.
+/// Writes a block and returns its proof. Retries while the disk is overloaded. The transfer must
+/// have begun.
 pub(crate) async fn write_block(
     inner: &Inner,
     place: &PlacedBlock,
     block: Payload,
-    deadline: Deadline,
+    transfer: &LinkTransfer<'_>,
+    deadline: &IdleDeadline,
 ) -> Result<MacTag, ClientError> {
     let disk_id = place.facts.disk_id;
     let wait_max = TIMEOUT + Duration::from_secs((block.len() >> 20) as u64);
     let too_late = || ClientError::Deadline {
         what: format!("disk {disk_id}"),
     };
-    let deadline = inner.cluster.with_grace(deadline);
-    let until = Deadline::after(deadline.attempt_timeout(wait_max).ok_or_else(too_late)?);
+    let until = inner.cluster.with_grace(deadline.get());
+    let until = Deadline::after(until.attempt_timeout(wait_max).ok_or_else(too_late)?);
     let order = WriteOrder {
         facts: place.facts,
         expiry: place.expiry,
         capability: place.capability,
     };
-    let mut backoff = Backoff::new();
-    loop {
-        let timeout = until.remaining().ok_or_else(too_late)?;
-        match inner.send_block(order, block.clone(), timeout).await {
-            Ok(proof) => return Ok(proof),
-            Err(ClientError::Block {
-                refusal: BlockRefusal::Overloaded,
-                ..
-            }) if backoff.pause(until).await => {}
-            Err(error) => return Err(error),
+    let writing = async {
+        let (mut backoff, mut watcher) = (Backoff::new(), Some(transfer));
+        loop {
+            let timeout = until.remaining().ok_or_else(too_late)?;
+            // Bytes that are sent again are no progress.
+            let watcher = watcher.take();
+            let watch = |progress: &CallProgress| {
+                watcher.inspect(|it| it.follow(progress.clone()));
+            };
+            match inner.send_block(order, block.clone(), timeout, watch).await {
+                Err(ClientError::Block {
+                    refusal: BlockRefusal::Overloaded,
+                    ..
+                }) if backoff.pause(until).await => {}
+                ended => return ended,
+            }
         }
-    }
+    };
+    transfer.carry(deadline, writing).await
 }

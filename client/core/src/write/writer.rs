@@ -1,6 +1,7 @@
 //! Writing a new file.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_proto::{
@@ -9,7 +10,6 @@ use eggs_proto::{
 };
 use futures::future::BoxFuture;
 
-use super::chunk_pool::CHUNK_BYTES;
 use super::piece::{PieceContent, gather_bytes, split_hole};
 use super::tail::UnsentTail;
 use super::transient::{NewFile, TransientFile};
@@ -18,8 +18,8 @@ use crate::OptionalResult as _;
 use crate::client::Client;
 use crate::error::{ClientError, ClosedReason};
 
-/// Number of chunks that each writer may use beyond the shared memory budget.
-const FREE_CHUNKS: usize = (1 << 20) / CHUNK_BYTES;
+/// How long a writer waits for the memory of one chunk before it uses the spool directory.
+const MEMORY_WAIT: Duration = Duration::from_millis(200);
 /// Smaller holes are written as zeros, in bytes.
 const HOLE_BYTES_MIN: u64 = 64 << 10;
 /// Zeros to append at once.
@@ -134,7 +134,7 @@ impl FileWriter {
         self.len() == 0
     }
 
-    /// Appends bytes. Waits while the uploads of this file or the memory budget are at their limit.
+    /// Appends bytes. Waits while the uploads of this file or the memory are at their limit.
     ///
     /// An error may come from earlier bytes, which are uploaded in the background.
     ///
@@ -205,7 +205,8 @@ impl FileWriter {
         }
         let in_tail = |at: u64| usize::try_from(at - self.tail_offset).unwrap_or(usize::MAX);
         if offset >= self.tail_offset {
-            return Ok(self.tail.copy_range(in_tail(offset)..in_tail(end)).freeze());
+            let bytes = self.tail.read_range(in_tail(offset)..in_tail(end)).await;
+            return Ok(bytes.map_err(spool_failed)?.freeze());
         }
         let mut whole = Vec::with_capacity(len.min(1 << 30));
         let (mut rest, uploader) = (offset..end.min(self.tail_offset), self.uploader.as_ref());
@@ -218,7 +219,8 @@ impl FileWriter {
             rest.start += part.len() as u64;
         }
         if end > self.tail_offset {
-            whole.extend_from_slice(&self.tail.copy_range(0..in_tail(end)));
+            let bytes = self.tail.read_range(0..in_tail(end)).await;
+            whole.extend_from_slice(&bytes.map_err(spool_failed)?);
         }
         Ok(whole.into())
     }
@@ -303,8 +305,7 @@ impl FileWriter {
         self.uploader.as_ref().expect("it was put there just now")
     }
 
-    /// Returns how many bytes the tail can take now; at least one. If memory is scarce, it uploads
-    /// the tail as a smaller extent.
+    /// Returns how many bytes the tail can take now; at least one.
     async fn make_room(&mut self) -> Result<usize, ClientError> {
         let policies = self.policies().await?;
         let full = gather_bytes(&policies);
@@ -318,19 +319,54 @@ impl FileWriter {
                 self.push_tail().await?;
                 continue;
             }
-            let chunks = self.client.inner.chunks.clone();
-            if self.tail.chunk_count() < FREE_CHUNKS {
-                self.tail.add_chunk(chunks.empty_chunk(None));
-                continue;
-            }
-            match chunks
-                .reserve_budget(budget_for(self.tail.chunk_count(), &policies))
-                .await
-            {
-                Some(permit) => self.tail.add_chunk(chunks.empty_chunk(Some(permit))),
-                None => self.push_tail().await?,
-            }
+            self.add_chunk(&policies).await?;
         }
+    }
+
+    /// Gives the tail another chunk. If memory is short, its full chunks go to the spool directory.
+    async fn add_chunk(&mut self, policies: &PolicySet) -> Result<(), ClientError> {
+        let (inner, count) = (self.client.inner.clone(), self.tail.chunk_count());
+        let units = budget_for(count, policies);
+        // Each writer has one chunk of its own, so that small files never wait.
+        if count > 0
+            && self.tail.spooled_chunks() == 0
+            && let Some(gathered) = inner.memory.try_gather(units)
+            && let Ok(permit) =
+                tokio::time::timeout(MEMORY_WAIT, inner.memory.reserve_for_writer(units)).await
+        {
+            let chunk = inner.chunks.empty_chunk(Some(Arc::new(permit)));
+            self.tail.add_chunk(chunk, Some(gathered));
+            return Ok(());
+        }
+        let dir = &inner.config.spool_dir;
+        if count > 0
+            && let Err(error) = Box::pin(self.tail.spool_chunks(dir.clone())).await
+        {
+            tracing::warn!(dir = %dir.display(), %error, "memory is short, and the spool directory takes no bytes; storing a smaller extent");
+            self.push_tail().await?;
+        }
+        self.tail.add_chunk(inner.chunks.empty_chunk(None), None);
+        Ok(())
+    }
+
+    /// Waits for memory, and brings the tail back from the spool directory.
+    async fn load_tail(&mut self, policies: &PolicySet) -> Result<(), ClientError> {
+        if self.tail.spooled_chunks() == 0 {
+            return Ok(());
+        }
+        let (client, memory) = (&self.client, &self.client.inner.memory);
+        let units: u32 = (0..self.tail.chunk_count())
+            .map(|it| budget_for(it, policies))
+            .sum();
+        let reserving = memory.reserve_for_writer(units.min(memory.upload_units_max()));
+        // Failed uploads keep their memory until their writers end, so this writer goes on without.
+        let permit = client
+            .timeout_unless_uploading(client.timeout() / 2, reserving)
+            .await;
+        let loading = self
+            .tail
+            .load_chunks(client.inner.chunks.clone(), permit.map(Arc::new));
+        loading.await.map_err(spool_failed)
     }
 
     async fn write_zeros(&mut self, size: u64) -> Result<(), ClientError> {
@@ -350,6 +386,7 @@ impl FileWriter {
                 return Ok(());
             }
             let policies = self.policies().await?;
+            self.load_tail(&policies).await?;
             self.ensure_uploader();
             let Some(uploader) = &self.uploader else {
                 return Ok(());
@@ -409,7 +446,12 @@ async fn read_stored(
     }
 }
 
-/// Returns how many chunks of the memory budget chunk number `chunk` of an extent needs: itself and
+fn spool_failed(error: std::io::Error) -> ClientError {
+    tracing::error!(%error, "cannot read bytes back from the spool directory");
+    ClientError::Closed(ClosedReason::SpoolFailed)
+}
+
+/// Returns how many units of the memory pool chunk number `chunk` of an extent needs: itself and
 /// its part of the parity.
 fn budget_for(chunk: usize, policies: &PolicySet) -> u32 {
     let scheme = policies.plan_extent(policies.extent_bytes_max()).scheme;
@@ -424,6 +466,7 @@ fn budget_for(chunk: usize, policies: &PolicySet) -> u32 {
 mod tests {
     use eggs_proto::{ExtentPolicy, ExtentRow, Policy, Scheme};
 
+    use super::super::chunk_pool::CHUNK_BYTES;
     use super::*;
 
     #[test]

@@ -86,7 +86,7 @@ async fn extents_follow_the_policy_of_the_directory() {
 async fn writers_share_little_memory_without_stopping_each_other() {
     let cluster = Cluster::start();
     let client = cluster
-        .client_with(|config| config.writers_memory_bytes = 2 << 20)
+        .client_with(|config| config.memory_bytes = 2 << 20)
         .await;
     let contents: Vec<Vec<u8>> = (0..4).map(|i| noise(6 * MIB, i)).collect();
     let writes = contents.iter().enumerate().map(|(i, bytes)| {
@@ -97,4 +97,31 @@ async fn writers_share_little_memory_without_stopping_each_other() {
     for (inode, bytes) in inodes.into_iter().zip(&contents) {
         assert!(get(&client, inode).await == *bytes);
     }
+}
+
+#[tokio::test]
+async fn idle_readers_take_nothing_from_one_that_runs() {
+    let cluster = Cluster::start();
+    let client = cluster
+        .client_with(|config| config.memory_bytes = 128 << 20)
+        .await;
+    let file = put(&client, InodeId::ROOT, "f", &noise(48 * MIB, 1))
+        .await
+        .inode;
+    let stream = async |mebibytes| {
+        let (reader, before) = (client.open(file).await.unwrap(), client.request_count());
+        for offset in (0..mebibytes * MIB).step_by(MIB / 8) {
+            reader.read_at(offset as u64, MIB / 8).await.unwrap();
+        }
+        (reader, client.request_count() - before)
+    };
+    let (_, alone) = stream(48).await;
+    let mut idle = Vec::new();
+    for _ in 0..12 {
+        idle.push(stream(12).await);
+    }
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await; // now they count as idle
+    let (_, beside) = stream(48).await;
+    assert!(beside <= 2 * alone, "{beside} requests instead of {alone}");
+    assert_eq!(idle[0].0.read_at(12 << 20, MIB).await.unwrap().len(), MIB);
 }

@@ -169,6 +169,7 @@ impl Node {
                 severity: Severity::Ok,
                 findings: Vec::new(),
             })),
+            RegistryRequest::ReportTroubles(_) => Ok(RegistryReply::Done),
             other => panic!("{other:?}"),
         }
     }

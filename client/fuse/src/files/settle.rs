@@ -44,7 +44,12 @@ impl OpenFiles {
         let mut task = tokio::spawn(eggs_trace::inherit(async move {
             Box::pin(files.run_steps(&stalled, file, first)).await
         }));
-        if let Ok(settled) = tokio::time::timeout(WAIT_MAX, &mut task).await {
+        if let Some(settled) = self
+            .mount
+            .client
+            .timeout_unless_uploading(WAIT_MAX, &mut task)
+            .await
+        {
             return settled.unwrap_or(Err(Errno::IO));
         }
         node.is_stalled.send_replace(true);

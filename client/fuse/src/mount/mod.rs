@@ -189,8 +189,9 @@ impl Mount {
     pub async fn finish(mut self, timeout: Duration) {
         self.tasks.close();
         let _ = tokio::time::timeout(timeout, self.tasks.wait()).await;
-        let stored = tokio::time::timeout(timeout, self.fs.files.store_all()).await;
-        if stored.is_err() {
+        let client = &self.fs.mount.client;
+        let stored = client.timeout_unless_uploading(timeout, self.fs.files.store_all());
+        if stored.await.is_none() {
             tracing::warn!("the cluster does not answer: unsynced writes to open files are lost");
         }
         let _is_logged = tokio::time::timeout(timeout, self.fs.files.wait_until_kept()).await;

@@ -28,22 +28,25 @@ def connect(
     timeout: float = 30,
     cache: StrPath | None = None,
     cache_size: int | None = None,
+    memory: int | None = None,
 ) -> FileSystem:
     """Connects to a cluster.
 
     registry: addresses, `host:port`, separated by commas. By default those in EGGS_REGISTRY, or 127.0.0.1:10001.
     secret_file: the file with the client secret. By default that in EGGS_SECRET_FILE, or the one that `eggsrun` wrote to
         ~/.config/eggsfs.
-    timeout: seconds after which one request that gets no answer raises TimeoutError.
+    timeout: seconds without progress after which a request raises TimeoutError.
     cache: a local directory that keeps what was read. Processes of one user share it, also with mounts. By default
         that in EGGS_CACHE, or none.
     cache_size: its bytes, 16 MiB to 16 TiB. By default it keeps its size, and a new one gets 10 GiB.
+    memory: bytes for the content that is read ahead or not stored yet, at least 128 MiB. By default an eighth of the
+        memory of the host or cgroup, up to 4 GiB. Writers keep the rest in EGGS_SPOOL_DIR, or in /var/tmp.
 
     Raises socket.gaierror for an unknown host.
     Raises TimeoutError if the registry does not answer, FileNotFoundError without a secret, PermissionError if the
     credential is refused or other users can read its file, and ValueError for a malformed address or secret.
     """
-    return FileSystem(registry, secret_file, timeout=timeout, cache=cache, cache_size=cache_size)
+    return FileSystem(registry, secret_file, timeout=timeout, cache=cache, cache_size=cache_size, memory=memory)
 
 
 class DirEntry:
@@ -100,17 +103,18 @@ class FileSystem:
         timeout: float = 30,
         cache: StrPath | None = None,
         cache_size: int | None = None,
+        memory: int | None = None,
     ) -> None:
         self.registry = registry or os.environ.get("EGGS_REGISTRY") or DEFAULT_REGISTRY
         secret = secret_file or os.environ.get("EGGS_SECRET_FILE")
         self.secret_file = None if secret is None else os.path.abspath(secret)
-        self.timeout = timeout
+        self.timeout, self.memory = timeout, memory
         cache = cache or os.environ.get("EGGS_CACHE")
         self.cache, self.cache_size = os.path.abspath(cache) if cache else None, cache_size
-        self._native = _native.Session(self.registry, self.secret_file, timeout, self.cache, cache_size)
+        self._native = _native.Session(self.registry, self.secret_file, timeout, self.cache, cache_size, memory)
 
     def __reduce__(self) -> Any:
-        return _reconnect, (self.registry, self.secret_file, self.timeout, self.cache, self.cache_size)
+        return _reconnect, (self.registry, self.secret_file, self.timeout, self.cache, self.cache_size, self.memory)
 
     def __repr__(self) -> str:
         return f"<eggsfs.FileSystem at {self.registry}>"
@@ -345,11 +349,12 @@ def parse_mode(mode: str) -> str:
 
 @functools.lru_cache(maxsize=16)
 def _reconnect(
-    registry: str, secret_file: str | None, timeout: float, cache: str | None, cache_size: int | None
+    registry: str, secret_file: str | None, timeout: float, cache: str | None, cache_size: int | None, memory: int | None
 ) -> FileSystem:
     """All pickles in a process share a connection, because each connection has its own threads."""
     is_here = secret_file is not None and os.path.exists(secret_file)
-    return FileSystem(registry, secret_file if is_here else None, timeout=timeout, cache=cache, cache_size=cache_size)
+    secret = secret_file if is_here else None
+    return FileSystem(registry, secret, timeout=timeout, cache=cache, cache_size=cache_size, memory=memory)
 
 
 def _stat_result(status: _native.Status) -> os.stat_result:

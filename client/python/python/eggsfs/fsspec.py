@@ -37,7 +37,7 @@ _REGISTRY = re.compile(r"[^/]+:\d+(?=/|$)")
 class EggsFileSystem(AbstractFileSystem):
     """A cluster for fsspec. `native` has what fsspec has no word for.
 
-    registry, secret_file, timeout, cache, cache_size: as for `eggsfs.connect`.
+    registry, secret_file, timeout, cache, cache_size, memory: as for `eggsfs.connect`.
     auto_mkdir: whether writing a file makes the directories above it that are missing.
     """
 
@@ -52,10 +52,11 @@ class EggsFileSystem(AbstractFileSystem):
         auto_mkdir: bool = True,
         cache: str | None = None,
         cache_size: int | None = None,
+        memory: int | None = None,
         **options: Any,
     ) -> None:
         super().__init__(**options)
-        self.native = FileSystem(registry, secret_file, timeout=timeout, cache=cache, cache_size=cache_size)
+        self.native = FileSystem(registry, secret_file, timeout=timeout, cache=cache, cache_size=cache_size, memory=memory)
         self.auto_mkdir = auto_mkdir
 
     @property

@@ -33,6 +33,7 @@ pub struct Member {
     pub address: String,
     /// Groups that it replicates, with all their members.
     pub groups: Vec<(GroupId, Vec<NodeId>)>,
+    /// Its disks, unless its location has them.
     pub disks: Vec<DiskRegistration>,
     /// The drives under these disks.
     pub devices: Vec<(DiskId, DiskDevice)>,
@@ -134,6 +135,9 @@ pub async fn announce_process(
                     // The registry keeps the location only of what is registered.
                     claimer.expire_claim();
                     registered = member.clone();
+                    if let Some(disks) = &member.location.disks {
+                        (registered.disks, registered.devices) = disks.describe_disks();
+                    }
                     registered
                         .disks
                         .retain(|disk| claimer.can_serve(disk.disk_id));

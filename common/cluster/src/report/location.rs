@@ -8,9 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, fs, io};
 
+use eggs_proto::activity::DiskDevice;
 use eggs_proto::location::{
     ClaimVerdicts, DiskClaim, LocationClaim, LocationId, LocationVerdict, NameOwner,
 };
+use eggs_proto::registry::DiskRegistration;
 use eggs_proto::{Checksum, DiskId, NodeId, ProcessRole, encode};
 use tokio::time::Instant;
 
@@ -33,6 +35,8 @@ pub fn location_of(dir: &Path) -> io::Result<LocationId> {
 pub trait ClaimedDisks: fmt::Debug + Send + Sync {
     /// The disks that are in their places now.
     fn claims(&self) -> Vec<DiskClaim>;
+    /// What to register, and the drives under these disks. A disk may open after the start.
+    fn describe_disks(&self) -> (Vec<DiskRegistration>, Vec<(DiskId, DiskDevice)>);
     /// Learns what the registry has decided on a claim.
     fn note_verdict(&self, claim: &DiskClaim, verdict: &LocationVerdict);
 }

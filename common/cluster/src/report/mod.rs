@@ -9,3 +9,5 @@ pub(crate) mod location;
 pub(crate) mod members;
 pub(crate) mod schemes;
 pub(crate) mod space;
+pub(crate) mod stalls;
+pub(crate) mod troubles;

@@ -181,6 +181,7 @@ fn protocol_constants_are_pinned() {
         19 Registry
         20 Meta
         21 Authority
+        22 Echo
         64 Raft"#]]
     .assert_eq(&text.join("\n"));
     for roles in [

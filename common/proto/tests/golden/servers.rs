@@ -11,6 +11,7 @@ use eggs_proto::meta::{
 use eggs_proto::registry::*;
 use eggs_proto::shard::Replace;
 use eggs_proto::sign_in::{CodeExchange, TokenHash};
+use eggs_proto::trouble::{PathFault, RepairWait, Trouble};
 use eggs_proto::upgrade::{Admission, ProcessVersion, ProgramVersion, UpgradeStatus};
 use eggs_proto::*;
 use expect_test::expect;
@@ -409,7 +410,7 @@ fn registry_messages_are_pinned() {
             ListIdentities, IssueIdentity, RenewIdentity, RevokeIdentity, GetRateAllowance,
             ListCertificates, ChangeCertificates, IssueSignInCode, SignIn, SignOut, VerifyToken,
             IssueMetricsToken, RevokeMetricsToken, ListMetricsTokens, ReportScheduledJob,
-            ListScheduledJobs, GetLoadSources,
+            ListScheduledJobs, GetLoadSources, ReportTroubles,
         ],
         [
             GetMap { known: Some(Epoch(1)), known_fills: None, is_poll: false }.into(),
@@ -476,6 +477,13 @@ fn registry_messages_are_pinned() {
             crate::jobs::report().into(),
             ListScheduledJobs.into(),
             GetLoadSources.into(),
+            eggs_proto::trouble::ReportTroubles(vec![
+                Trouble::Path { to: NodeId::new(ProcessRole::Shard, 1), fault: PathFault::Unheard },
+                Trouble::DiskStalls(DiskId(2)),
+                Trouble::MetadataDiskStalls,
+                Trouble::RepairWaits(RepairWait::NoSources),
+            ])
+            .into(),
         ],
         golden_file("RegistryRequest")
     );

@@ -26,10 +26,28 @@ const FRAME_BYTES: usize = 4 << 20;
 /// The channel yields this often to other tasks before it sends a frame.
 const GATHER_TURNS: usize = 2;
 
+/// When a call gives up.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum CallTimeout {
+    Fixed(Duration),
+    /// For log entries. If they took longer than a fixed time on a slow link, the leader would send
+    /// them again and again, and the follower would never catch up.
+    WithoutProgress(Duration),
+}
+
+impl CallTimeout {
+    pub(crate) const fn duration(self) -> Duration {
+        let (Self::Fixed(timeout) | Self::WithoutProgress(timeout)) = self;
+        timeout
+    }
+}
+
 struct PeerCall {
     group: GroupId,
     request: Bytes,
     deadline: Instant,
+    /// Dropped when the request leaves in a frame.
+    queued: Option<oneshot::Receiver<()>>,
     answer: oneshot::Sender<Result<PeerResponse, TransportError>>,
 }
 
@@ -60,13 +78,13 @@ impl PeerChannel {
         &self,
         group: GroupId,
         request: Bytes,
-        timeout: Duration,
+        timeout: CallTimeout,
     ) -> Result<PeerResponse, TransportError> {
         if !self.reachability.may_lead(Instant::now()) {
             let cause = "it has not responded for too long, so it may follow another leader".into();
             return Err(TransportError::Unreachable(self.peer, cause));
         }
-        self.call_peer(group, request, timeout).await
+        self.call_with(group, request, timeout).await
     }
 
     /// Sends a request and waits for the response.
@@ -76,13 +94,26 @@ impl PeerChannel {
         request: Bytes,
         timeout: Duration,
     ) -> Result<PeerResponse, TransportError> {
+        self.call_with(group, request, CallTimeout::Fixed(timeout))
+            .await
+    }
+
+    async fn call_with(
+        &self,
+        group: GroupId,
+        request: Bytes,
+        timeout: CallTimeout,
+    ) -> Result<PeerResponse, TransportError> {
         let (answer, answered) = oneshot::channel();
         let asked = Instant::now();
-        let deadline = asked + timeout;
+        let deadline = asked + timeout.duration();
+        let watch = matches!(timeout, CallTimeout::WithoutProgress(_)).then(oneshot::channel);
+        let (waits, queued) = watch.unzip();
         let call = PeerCall {
             group,
             request,
             deadline,
+            queued,
             answer,
         };
         let asking = async {
@@ -91,8 +122,11 @@ impl PeerChannel {
             }
             answered.await.unwrap_or_else(|_| Err(self.stopped_error()))
         };
-        let answer = match tokio::time::timeout_at(deadline, asking).await {
+        let mut asking = std::pin::pin!(asking);
+        let answer = match tokio::time::timeout_at(deadline, &mut asking).await {
             Ok(answer) => answer,
+            // The transport ends the frame when its bytes stop moving.
+            Err(_) if waits.is_some_and(|it| it.is_closed()) => asking.await,
             Err(_) => Err(TransportError::Timeout(self.peer)),
         };
         match &answer {
@@ -171,7 +205,8 @@ fn split_frames(calls: Vec<PeerCall>) -> Vec<Vec<PeerCall>> {
 }
 
 /// Sends one frame and distributes the responses.
-async fn exchange_frame(peer: NodeId, transport: Arc<dyn Transport>, calls: Vec<PeerCall>) {
+async fn exchange_frame(peer: NodeId, transport: Arc<dyn Transport>, mut calls: Vec<PeerCall>) {
+    calls.iter_mut().for_each(|call| call.queued = None);
     let now = Instant::now();
     let deadline = calls.iter().map(|call| call.deadline).max();
     let timeout = deadline.map_or(Duration::ZERO, |at| at.saturating_duration_since(now));

@@ -20,7 +20,7 @@ use openraft::{OptionalSend, RaftNetworkV2};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::channel::PeerChannel;
+use super::channel::{CallTimeout, PeerChannel};
 use super::checkpoint::{self, CheckpointTarget};
 use super::commit_index::{AnnouncedCommit, CommitDelay, CommitNotices, committed_end};
 use super::consensus::AppendAnswer;
@@ -32,7 +32,7 @@ use crate::storage::state::{Checkpoint, ReclaimState, Snapshot};
 use crate::types::{TypeConfig, Vote};
 use crate::{Timing, Transport, TransportError};
 
-/// Time limit for a follower to append entries durably.
+/// Time limit for a follower to append entries durably, once they have arrived.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of concurrent checkpoint transfers to one peer.
 const CHECKPOINTS_MAX: usize = 2;
@@ -181,9 +181,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let timeout = if rpc.entries.is_empty() {
-            option.hard_ttl()
+            CallTimeout::Fixed(option.hard_ttl())
         } else {
-            APPEND_TIMEOUT.max(option.soft_ttl())
+            CallTimeout::WithoutProgress(APPEND_TIMEOUT.max(option.soft_ttl()))
         };
         let Some((peer, channel)) = &self.peer else {
             return Err(self.unreachable("unknown process"));
@@ -202,7 +202,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                 proof,
             };
             asked = channel
-                .call_peer(self.net.group, proof.encode(), timeout)
+                .call_peer(self.net.group, proof.encode(), timeout.duration())
                 .await;
             if matches!(asked, Ok(PeerResponse::Proven)) {
                 asked = channel

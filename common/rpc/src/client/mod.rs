@@ -4,25 +4,25 @@ mod connection;
 mod in_memory;
 mod pending;
 mod pooled_connection;
+mod progress;
+mod route;
+mod tcp_counters;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use eggs_proto::credential::CertificateSubject;
-use eggs_proto::{
-    BODY_BYTES_MAX, DEADLINE_MS_MAX, MessageKind, NodeId, PAYLOAD_BYTES_MAX, TraceField, take_steps,
-};
+use eggs_proto::{BODY_BYTES_MAX, MessageKind, NodeId, PAYLOAD_BYTES_MAX, TraceField, take_steps};
 use eggs_trace::{OpenStep, fallible_step};
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use tokio::time::{Instant, timeout_at};
 
 use crate::filled_reply::ReceivedReply;
-use crate::limits::ms;
 use crate::trace_prefix::TracePrefix;
 use crate::{
     ClientLimits, Credentials, Delivery, DetachedConnection, FilledReply, Payload, Reply, RpcError,
@@ -30,7 +30,12 @@ use crate::{
 use connection::{CallRequest, ClientConnection};
 use pooled_connection::PooledConnection;
 
+use route::ServerRoute;
+
 pub use in_memory::MemoryNetwork;
+pub use progress::CallProgress;
+pub(crate) use route::ECHO_BYTES;
+pub use route::{PathObserver, ProbeResult};
 
 /// An RPC client. Clones share its connections, which close when the last clone is dropped.
 ///
@@ -42,14 +47,22 @@ pub use in_memory::MemoryNetwork;
 pub struct Client {
     pool: Arc<ConnectionPool>,
     network: Option<Arc<dyn MemoryNetwork>>,
+    progress: Option<CallProgress>,
 }
 
 struct ConnectionPool {
     config: Arc<ConnectionConfig>,
     /// Never shrinks. Addresses come from the cluster map, and an entry without connections is
     /// small.
-    addresses: RwLock<HashMap<SocketAddr, Arc<PooledConnection>>>,
+    addresses: RwLock<HashMap<SocketAddr, ServerConnections>>,
     calls: AtomicU64,
+}
+
+/// The connections to one address. Each is opened on its first use.
+struct ServerConnections {
+    route: Arc<ServerRoute>,
+    small_requests: Arc<PooledConnection>,
+    large_requests: Arc<PooledConnection>,
 }
 
 /// The server that a request is meant for. Its certificate must also have the role for the request.
@@ -92,6 +105,7 @@ struct ConnectionConfig {
     credentials: Credentials,
     program: String,
     limits: ClientLimits,
+    observer: OnceLock<Box<dyn PathObserver>>,
 }
 
 impl Client {
@@ -101,6 +115,7 @@ impl Client {
             credentials,
             program: program.to_owned(),
             limits,
+            observer: OnceLock::new(),
         });
         Self {
             pool: Arc::new(ConnectionPool {
@@ -109,6 +124,7 @@ impl Client {
                 calls: AtomicU64::new(0),
             }),
             network: None,
+            progress: None,
         }
     }
 
@@ -116,6 +132,28 @@ impl Client {
     #[must_use]
     pub fn with_network(self, network: Option<Arc<dyn MemoryNetwork>>) -> Self {
         Self { network, ..self }
+    }
+
+    /// Returns a client for one call, whose progress the caller can then see.
+    #[must_use]
+    pub fn watched_by(&self, progress: &CallProgress) -> Self {
+        Self {
+            progress: Some(progress.clone()),
+            ..self.clone()
+        }
+    }
+
+    /// From now on, this client and its clones look for other routes to a server that does not
+    /// answer, and tell the observer what they find. The first observer stays.
+    pub fn observe_paths(&self, observer: impl PathObserver + 'static) {
+        self.pool.config.observer.get_or_init(|| Box::new(observer));
+    }
+
+    /// Tests the server at an address with a connection of its own, and an echo of `bytes`. Each of
+    /// its three steps ends after two seconds without progress.
+    pub async fn probe_server(&self, address: SocketAddr, bytes: usize) -> ProbeResult {
+        let route = self.pool.with_server(address, |it| it.route.current());
+        self.pool.config.probe_server(address, route, bytes).await
     }
 
     /// Returns the credentials. After each of their updates, the client connects anew.
@@ -130,7 +168,9 @@ impl Client {
         kind: MessageKind,
     ) -> Result<DetachedConnection, RpcError> {
         let (config, address) = (&self.pool.config, target.address);
-        let session = config.open_session(address).await?;
+        let route = self.pool.with_server(address, |it| it.route.clone());
+        let opened = config.open_session(address, route.current()).await;
+        let session = opened.inspect_err(|error| route.note_failure(error))?;
         target.check_server(&session.peer.claims.subject, kind)?;
         session
             .detach()
@@ -145,8 +185,12 @@ impl Client {
 
     /// Sends a request to `target` and waits for the reply.
     ///
-    /// `timeout` includes connecting and is at most [`DEADLINE_MS_MAX`] milliseconds. Dropping the
-    /// future withdraws the request if it was not sent yet. Otherwise the client ignores the reply.
+    /// The call fails after `timeout` without progress. That includes connecting, and is at most
+    /// [`eggs_proto::DEADLINE_MS_MAX`] milliseconds. So a large request or reply may take any time
+    /// while its bytes move.
+    ///
+    /// Dropping the future withdraws the request if it was not sent yet. Otherwise the client
+    /// ignores the reply.
     ///
     /// Fails with [`RpcError::TooLarge`] if body or payload exceed the limits of a frame.
     pub async fn call(
@@ -158,12 +202,8 @@ impl Client {
         payload: impl Into<Payload>,
     ) -> Result<Reply, RpcError> {
         let request = CallRequest {
-            kind,
-            deadline: deadline_after(timeout),
-            trace: TracePrefix::Absent,
-            body,
             payload: payload.into(),
-            parts: None,
+            ..CallRequest::new(kind, timeout, body)
         };
         let ReceivedReply { body, payload, .. } = self.send_request(target.into(), request).await?;
         Ok(Reply { body, payload })
@@ -182,12 +222,8 @@ impl Client {
         parts: Vec<BytesMut>,
     ) -> Result<FilledReply, RpcError> {
         let request = CallRequest {
-            kind,
-            deadline: deadline_after(timeout),
-            trace: TracePrefix::Absent,
-            body,
-            payload: Payload::default(),
             parts: Some(parts),
+            ..CallRequest::new(kind, timeout, body)
         };
         let ReceivedReply { body, parts, .. } = self.send_request(target.into(), request).await?;
         Ok(FilledReply { body, parts })
@@ -210,7 +246,13 @@ impl Client {
             if let Some(network) = &self.network {
                 return Box::pin(in_memory::call_in_memory(&**network, address, request)).await;
             }
-            let pooled = self.pool.connection_to(address);
+            request.progress.clone_from(&self.progress);
+            let pooled = self
+                .pool
+                .with_server(address, |it| match request.is_large() {
+                    true => it.large_requests.clone(),
+                    false => it.small_requests.clone(),
+                });
             let connection = match pooled.get_open() {
                 Some(connection) => connection,
                 None => {
@@ -262,23 +304,26 @@ fn without_steps(
     Ok(reply)
 }
 
-/// Returns the end of a time-out, which is limited to [`DEADLINE_MS_MAX`].
-fn deadline_after(timeout: Duration) -> Instant {
-    Instant::now() + timeout.min(ms(u64::from(DEADLINE_MS_MAX)))
-}
-
 impl ConnectionPool {
-    fn connection_to(&self, to: SocketAddr) -> Arc<PooledConnection> {
-        let known = self.addresses.read().get(&to).cloned();
-        let create = || Arc::new(PooledConnection::new(self.config.clone(), to));
-        known.unwrap_or_else(|| Arc::clone(self.addresses.write().entry(to).or_insert_with(create)))
+    fn with_server<T>(&self, address: SocketAddr, take: impl Fn(&ServerConnections) -> T) -> T {
+        let known = self.addresses.read().get(&address).map(&take);
+        let create = || {
+            let route = Arc::new(ServerRoute::new(self.config.clone(), address));
+            ServerConnections {
+                small_requests: Arc::new(PooledConnection::new(route.clone())),
+                large_requests: Arc::new(PooledConnection::new(route.clone())),
+                route,
+            }
+        };
+        known.unwrap_or_else(|| take(self.addresses.write().entry(address).or_insert_with(create)))
     }
 }
 
 impl Drop for ConnectionPool {
     fn drop(&mut self) {
-        for pooled in self.addresses.get_mut().values() {
-            pooled.close();
+        for server in self.addresses.get_mut().values() {
+            server.small_requests.close();
+            server.large_requests.close();
         }
     }
 }

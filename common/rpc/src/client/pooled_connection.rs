@@ -7,16 +7,20 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use eggs_proto::AdmissionVerdict;
+use eggs_proto::hello::HelloWishes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::ConnectionConfig;
 use super::connection::ClientConnection;
+use super::route::{Route, ServerRoute};
+use crate::RpcError;
 use crate::handshake::{HandshakeError, TlsSession};
 use crate::limits::ms;
-use crate::{RpcError, socket};
+use crate::socket::{self, PacketSize};
 
 type SharedAttempt = Shared<BoxFuture<'static, Result<Arc<ClientConnection>, RpcError>>>;
 
@@ -29,16 +33,14 @@ enum ConnectionState {
 }
 
 pub(super) struct PooledConnection {
-    config: Arc<ConnectionConfig>,
-    address: SocketAddr,
+    route: Arc<ServerRoute>,
     state: Mutex<ConnectionState>,
 }
 
 impl PooledConnection {
-    pub(super) const fn new(config: Arc<ConnectionConfig>, address: SocketAddr) -> Self {
+    pub(super) const fn new(route: Arc<ServerRoute>) -> Self {
         Self {
-            config,
-            address,
+            route,
             state: Mutex::new(ConnectionState::Empty),
         }
     }
@@ -46,7 +48,9 @@ impl PooledConnection {
     /// After a renewal or a revocation, both ends have to show their certificates again.
     fn is_usable(&self, connection: &ClientConnection) -> bool {
         !connection.is_closed()
+            && connection.route == self.route.current()
             && self
+                .route
                 .config
                 .credentials
                 .is_current(&connection.server.verified_by)
@@ -81,7 +85,7 @@ impl PooledConnection {
             pooled_connection.finish_attempt(&result);
             result
         });
-        let (pooled_connection, address) = (self.clone(), self.address);
+        let (pooled_connection, address) = (self.clone(), self.route.address);
         let connecting = async move {
             attempt.await.unwrap_or_else(|stopped| {
                 // The runtime is shutting down, or the attempt panicked.
@@ -102,9 +106,10 @@ impl PooledConnection {
         if let ConnectionState::Open(connection) = &*state
             && Arc::ptr_eq(connection, silent)
         {
-            tracing::info!(address = %self.address, "connection is silent, replacing it");
+            tracing::info!(address = %self.route.address, "connection is silent, replacing it");
             silent.close_when_unused();
             *state = ConnectionState::Empty;
+            self.route.explore_soon();
         }
     }
 
@@ -128,47 +133,82 @@ impl PooledConnection {
     }
 
     async fn try_connect(&self) -> Result<Arc<ClientConnection>, RpcError> {
-        let (config, address) = (&self.config, self.address);
-        let session = config.open_session(address).await?;
-        let server = session.peer.clone();
-        let connection = session
-            .split()
-            .map_err(|error| config.explain_failure(address, error.into()))?;
-        Ok(ClientConnection::start(
-            address,
-            server,
-            connection,
-            &config.limits,
-        ))
+        let ServerRoute {
+            config, address, ..
+        } = &*self.route;
+        let route = self.route.current();
+        let opened = config.open_session(*address, route).await;
+        let session = opened.inspect_err(|error| self.route.note_failure(error))?;
+        ClientConnection::start(*address, route, session, &config.limits)
+            .map_err(|error| config.explain_failure(*address, error.into()))
     }
 }
 
 impl ConnectionConfig {
     /// Connects to a server. A refusal is final only if the secret file has no newer credential:
     /// another program or the operator may have replaced the file since the last check-in.
-    pub(super) async fn open_session(&self, address: SocketAddr) -> Result<TlsSession, RpcError> {
+    pub(super) async fn open_session(
+        &self,
+        address: SocketAddr,
+        route: Route,
+    ) -> Result<TlsSession, RpcError> {
         let shown = self.credentials.current();
-        let opened = self.try_handshake(address).await;
+        let opened = self.try_handshake(address, route).await;
         if let Err(RpcError::Unauthorized { .. } | RpcError::NotAdmitted { .. }) = opened {
             // The next check-in reports a file that cannot be read or written.
             let credentials = self.credentials.clone();
             let _ = tokio::task::spawn_blocking(move || credentials.sync_file()).await;
             if !self.credentials.is_current(&shown) {
-                return self.try_handshake(address).await;
+                return self.try_handshake(address, route).await;
             }
         }
         opened
     }
 
-    async fn try_handshake(&self, address: SocketAddr) -> Result<TlsSession, RpcError> {
+    async fn try_handshake(
+        &self,
+        address: SocketAddr,
+        route: Route,
+    ) -> Result<TlsSession, RpcError> {
         let opening = async {
-            let stream = socket::open(address)?.connect(address).await?;
-            socket::configure(&stream)?;
-            TlsSession::connect(stream, &self.credentials, &self.program).await
+            self.shake_hands(self.open_socket(address, route).await?)
+                .await
         };
         let opened = timeout(ms(self.limits.connect_ms), opening).await;
         let opened = opened.unwrap_or_else(|elapsed| Err(HandshakeError::Io(elapsed.into())));
         opened.map_err(|error| self.explain_failure(address, error))
+    }
+
+    /// Returns a socket whose other end is the server.
+    pub(super) async fn open_socket(
+        &self,
+        address: SocketAddr,
+        route: Route,
+    ) -> Result<TcpStream, HandshakeError> {
+        match route {
+            Route::Direct(packets) => Ok(socket::connect(address, packets).await?),
+            Route::Relayed(relay) => {
+                let stream = socket::connect(relay, PacketSize::Full).await?;
+                let wishes = HelloWishes {
+                    relay_to: Some(address),
+                };
+                let session = TlsSession::connect(stream, &self.credentials, &self.program, wishes);
+                Ok(Box::pin(session).await?.into_socket()?)
+            }
+        }
+    }
+
+    pub(super) async fn shake_hands(
+        &self,
+        stream: TcpStream,
+    ) -> Result<TlsSession, HandshakeError> {
+        TlsSession::connect(
+            stream,
+            &self.credentials,
+            &self.program,
+            HelloWishes::default(),
+        )
+        .await
     }
 
     pub(super) fn explain_failure(&self, address: SocketAddr, error: HandshakeError) -> RpcError {

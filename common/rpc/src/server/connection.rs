@@ -15,6 +15,7 @@ use eggs_proto::{
 };
 use eggs_trace::log_request;
 use futures::FutureExt as _;
+use futures::future::Either;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout};
@@ -25,11 +26,13 @@ use super::inline_policy::InlinePolicy;
 use super::policing::IdentityBuckets;
 use super::request_memory::{ClientAllowance, MemoryPermit};
 use super::{AuthenticatedPeer, ServerState};
+use crate::client::ECHO_BYTES;
 use crate::frame_reader::{FrameReader, ReadError, payload_buffer};
 use crate::generation_gate::GatePass;
 use crate::handshake::HandshakeConnection;
+use crate::least_rate::at_least_rate;
 use crate::limits::ms;
-use crate::send_queue::{OutFrame, ReplySlot, SendQueue};
+use crate::send_queue::{FrameHold, OutFrame, SendQueue};
 use crate::trace_prefix::{RequestTrace, TracePrefix};
 use crate::writer::write_frames;
 use crate::{Answer, Bulk, Handler, Peer, Request};
@@ -90,7 +93,7 @@ pub(super) async fn serve<H: Handler>(
     let slots_total = u32::try_from(shared.limits.in_flight_per_connection)
         .unwrap_or(u32::MAX)
         .max(1);
-    let stall = ms(shared.limits.frame_ms);
+    let period = ms(shared.limits.least_rate_ms);
     // Only metadata servers, collectors and the operator may use the reserve.
     let is_trusted =
         peer.role == PeerRole::Server && peer.subject().process_role() != Some(ProcessRole::Blocks);
@@ -113,7 +116,7 @@ pub(super) async fn serve<H: Handler>(
     });
     let sending = connection.clone();
     let mut sender = tokio::spawn(async move {
-        if let Err(error) = write_frames(writer, &sending.queue, stall).await {
+        if let Err(error) = write_frames(writer, &sending.queue, period).await {
             tracing::debug!(peer = %sending.peer.address, %error, "sending failed");
             sending.abandon();
         }
@@ -181,9 +184,13 @@ impl<H: Handler> ServerConnection<H> {
             let (mut request, memory) = if reader.buffered() >= length {
                 self.receive_request(reader, &header, deadline).await?
             } else {
+                let (began, moved) = (Instant::now(), reader.received.clone());
                 let receiving = self.receive_request(reader, &header, deadline);
-                let received = timeout(ms(self.shared.limits.frame_ms), receiving).await;
-                received.map_err(std::io::Error::from)??
+                let period = ms(self.shared.limits.least_rate_ms);
+                let (mut request, memory) = at_least_rate(period, &moved, receiving).await?;
+                // The caller does not count the time in which its bytes travel.
+                request.deadline += began.elapsed();
+                (request, memory)
             };
             if self.pass.as_ref().is_some_and(GatePass::has_expired) {
                 return Ok(());
@@ -269,7 +276,10 @@ impl<H: Handler> ServerConnection<H> {
         let (kind, deadline) = (request.kind, request.deadline);
         let received = request.payload.len();
         let unanswered = AbandonOnDrop(&self);
-        let handling = self.shared.handler.handle(&self.peer, request);
+        let handling = match kind {
+            MessageKind::Echo => Either::Left(std::future::ready(echo(&self.peer, request))),
+            _of_the_handler => Either::Right(self.shared.handler.handle(&self.peer, request)),
+        };
         let handling = handling.inspect(|reply| {
             self.log_request(kind, arrived);
             let sent = reply.payload.len();
@@ -279,7 +289,9 @@ impl<H: Handler> ServerConnection<H> {
         let reply = context.scope(handling).await;
         std::mem::forget(unanswered);
         drop(memory);
-
+        if deadline < Instant::now() {
+            return; // no caller waits for the reply
+        }
         self.send_reply(
             reply,
             slot,
@@ -287,11 +299,11 @@ impl<H: Handler> ServerConnection<H> {
                 direction: Direction::Answer,
                 kind,
                 request: id,
-                deadline,
+                timeout: Duration::ZERO,
                 trace: TracePrefix::of_answer(recorder.as_ref()),
                 body: bytes::Bytes::new(),
                 payload: Bulk::default(),
-                slot: None,
+                hold: None,
             },
         );
     }
@@ -325,8 +337,8 @@ impl<H: Handler> ServerConnection<H> {
             self.shared.limits.unread_reply_bytes,
         );
         let charge = |allowance: &ClientAllowance| allowance.replies.charge_reply(bytes, limit);
-        let slot = match self.allowance.as_deref().map(charge).transpose() {
-            Ok(unread) => Some(ReplySlot {
+        let hold = match self.allowance.as_deref().map(charge).transpose() {
+            Ok(unread) => Some(FrameHold::Reply {
                 _in_flight: slot,
                 _unread: unread,
             }),
@@ -341,7 +353,7 @@ impl<H: Handler> ServerConnection<H> {
             trace,
             body,
             payload,
-            slot,
+            hold,
             ..frame
         });
     }
@@ -371,6 +383,18 @@ impl<H: Handler> ServerConnection<H> {
                 return;
             }
         }
+    }
+}
+
+/// Sends the bytes of a request back. Only the registry measures rates, so others get few.
+fn echo(peer: &Peer, request: Request) -> Answer {
+    let mut body = request.body;
+    if !peer.subject().is_authority() {
+        body.truncate(ECHO_BYTES);
+    }
+    Answer {
+        body,
+        payload: Bulk::default(),
     }
 }
 

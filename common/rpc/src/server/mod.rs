@@ -5,6 +5,7 @@ mod admission;
 mod connection;
 mod inline_policy;
 mod policing;
+mod relay;
 mod request_memory;
 pub(crate) mod unread_replies;
 
@@ -29,6 +30,7 @@ use crate::{
     ServerLimits, socket,
 };
 pub use activity_meter::{ActivityMeter, MetadataOperation};
+use relay::RelayedConnection;
 use request_memory::RequestMemory;
 
 /// Length of the kernel's queue of new connections.
@@ -162,12 +164,24 @@ impl<H: Handler> Server<H> {
                     greeted = shared.greet_peer(stream, address, &stop) => greeted,
                 };
                 drop(place);
-                if let Some(greeted) = greeted {
-                    connection::serve(shared, greeted, stop).await;
+                match greeted {
+                    Some(GreetedPeer::Caller(peer)) => connection::serve(shared, peer, stop).await,
+                    Some(GreetedPeer::Relayed(relayed, _place)) => {
+                        stop.run_until_cancelled(Box::pin(relayed.copy_bytes()))
+                            .await;
+                    }
+                    None => {}
                 }
             });
         }
     }
+}
+
+/// What a peer wants after its handshake.
+#[allow(clippy::large_enum_variant)] // taken apart at once
+enum GreetedPeer {
+    Caller(AuthenticatedPeer),
+    Relayed(RelayedConnection, (BusyGuard, ConnectionPlace)),
 }
 
 /// A connection after its handshake.
@@ -186,7 +200,7 @@ impl<H: Handler> ServerState<H> {
         stream: TcpStream,
         address: SocketAddr,
         stop: &CancellationToken,
-    ) -> Option<AuthenticatedPeer> {
+    ) -> Option<GreetedPeer> {
         let limit = ms(self.limits.handshake_ms);
         match timeout(limit, self.try_greet(stream, address, stop)).await {
             Ok(Ok(greeted)) => greeted,
@@ -209,9 +223,9 @@ impl<H: Handler> ServerState<H> {
         stream: TcpStream,
         address: SocketAddr,
         stop: &CancellationToken,
-    ) -> Result<Option<AuthenticatedPeer>, HandshakeError> {
+    ) -> Result<Option<GreetedPeer>, HandshakeError> {
         socket::configure(&stream)?;
-        let (mut session, hello) = TlsSession::accept(stream, &self.credentials).await?;
+        let (mut session, hello, wishes) = TlsSession::accept(stream, &self.credentials).await?;
         let certificate = session.peer.clone();
         let subject = &certificate.claims.subject;
         // A peer that is refused must neither displace another one nor tell a generation.
@@ -232,9 +246,14 @@ impl<H: Handler> ServerState<H> {
             return Ok(None);
         };
         let busy = place.begin_work();
+        if let Some(to) = wishes.relay_to.filter(|to| self.handler.relays_to(*to)) {
+            let relayed = Box::pin(RelayedConnection::open(session, to)).await?;
+            tracing::info!(peer = %address, %subject, %to, "relaying a connection");
+            return Ok(Some(GreetedPeer::Relayed(relayed, (busy, place))));
+        }
         session.protection = protection;
         session.send_welcome(verdict, generation).await?;
-        Ok(Some(AuthenticatedPeer {
+        Ok(Some(GreetedPeer::Caller(AuthenticatedPeer {
             connection: session.split()?,
             peer: Peer {
                 role: subject.peer_role(),
@@ -248,7 +267,7 @@ impl<H: Handler> ServerState<H> {
                 log: self.log.clone(),
             },
             _place: (busy, place),
-        }))
+        })))
     }
 }
 

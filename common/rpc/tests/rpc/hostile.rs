@@ -135,7 +135,7 @@ async fn an_oversized_frame_or_a_second_hello_closes() {
 #[tokio::test]
 async fn a_peer_that_stops_in_the_middle_of_a_frame_is_given_up() {
     let server = serve(ServerLimits {
-        frame_ms: 50,
+        least_rate_ms: 50,
         payload_bytes_in_flight: 1 << 20,
         ..ServerLimits::default()
     });

@@ -59,7 +59,10 @@ async fn an_identity_takes_neither_all_connections_nor_all_memory() {
     let (address, mut guests) = (server.address, Vec::new());
     for _ in 0..4 {
         let guest = restricted(identity());
-        ask(&guest, address, LONG, "echo").await.unwrap();
+        // It opens the connection for large requests.
+        ask(&guest, address, LONG, "echo".repeat(1 << 15))
+            .await
+            .unwrap();
         guests.push(guest);
     }
     let mut held = tokio::task::JoinSet::new();

@@ -13,5 +13,6 @@ mod hostile;
 mod identities;
 mod inline_requests;
 mod otlp;
+mod progress;
 mod stalling;
 mod traces;

@@ -19,7 +19,7 @@ const FORWARDED_BYTES: u64 = 40_000;
 /// No time-out helps the other clients.
 fn long_timeouts() -> ServerLimits {
     ServerLimits {
-        frame_ms: 3_600_000,
+        least_rate_ms: 3_600_000,
         handshake_ms: 3_600_000,
         ..ServerLimits::default()
     }

@@ -59,6 +59,9 @@ spec:
             - --cache=/cache
             - --cache-size={{ $.Values.nodes.cache.size }}
             {{- end }}
+            {{- with $.Values.nodes.memory }}
+            - --memory={{ . }}
+            {{- end }}
             {{- range $.Values.nodes.fuseOptions }}
             - {{ quote . }}
             {{- end }}

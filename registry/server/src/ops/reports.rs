@@ -6,6 +6,7 @@ use eggs_machine::LogClock;
 use eggs_proto::ProcessRole::{Gc, Shard};
 use eggs_proto::activity::{LABEL_BYTES_MAX, LoadSources, to_label};
 use eggs_proto::clock::ClockSample;
+use eggs_proto::credential::CertificateSubject;
 use eggs_proto::damage::{DataEvent, RefusedWrite};
 use eggs_proto::registry::{
     ClockReading, GetClock, GetLoadSources, GetStorePosition, ListScheduledJobs, ListWork,
@@ -14,6 +15,7 @@ use eggs_proto::registry::{
 };
 use eggs_proto::replicas::TROUBLES_MAX;
 use eggs_proto::snapshot::SNAPSHOT_HOLDS_MAX;
+use eggs_proto::trouble::{REPORTED_TROUBLES_MAX, ReportTroubles, Witness};
 use eggs_proto::{CallError, CallResult, InvalidArgument, Refusal};
 use eggs_registry_state::{
     ClusterActivity, GROUPS_MAX, RegistryCommand, is_news, read_jobs, read_members, replica_report,
@@ -215,6 +217,23 @@ impl Operation for ReportClock {
             .record_skew(self.node, self.skew, Instant::now());
         let (sample, skewed) = (sample_clock(cx.replica)?, Vec::new());
         Ok(ClockReading { sample, skewed })
+    }
+}
+
+impl Operation for ReportTroubles {
+    const CALLER: Caller<Self> = Caller::Anyone;
+    const IS_FORWARDED: bool = false;
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        check_length(&self.0, REPORTED_TROUBLES_MAX)?;
+        let witness = match cx.peer.subject() {
+            CertificateSubject::Process(node) => Witness::Process(*node),
+            _client => Witness::Client(cx.peer.address.ip().to_canonical()),
+        };
+        cx.replica
+            .troubles
+            .store_report(witness, &self.0, Instant::now());
+        Ok(())
     }
 }
 

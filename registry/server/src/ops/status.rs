@@ -9,8 +9,8 @@ use eggs_proto::registry::{
     GetDataStatus, GetHealth, GetLastKnown, GetUpgradeStatus, ListLostProcesses, ListWork,
 };
 use eggs_registry_state::{
-    ClusterView, check_health, data_status, lost_processes, observed_time, registry_without_quorum,
-    upgrade_status,
+    ClusterView, check_health, correct_remedies, data_status, lost_processes, observed_time,
+    registry_without_quorum, upgrade_status,
 };
 
 use crate::operation::{Caller, Operation, RequestContext};
@@ -34,6 +34,7 @@ impl Operation for GetLastKnown {
             silent.sort_unstable();
             silent.dedup();
             findings.push(registry_without_quorum(&silent));
+            correct_remedies(&mut findings, &cx.replica.troubles.current(Instant::now()));
         }
         let health = spell_findings(findings, &map);
         Ok(LastKnown { node, map, health })

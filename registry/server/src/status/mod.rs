@@ -79,6 +79,35 @@ pub(crate) struct HealthJson {
     pub severity: Severity,
     pub headline: String,
     pub findings: Vec<HealthFinding>,
+    /// The failing paths with the most witnesses.
+    pub paths: Vec<PathJson>,
+}
+
+/// Most paths in a status, and most witnesses of each.
+const PATHS_MAX: usize = 20;
+
+#[derive(Debug, Serialize)]
+pub(crate) struct PathJson {
+    to: String,
+    host: Option<std::net::IpAddr>,
+    fault: eggs_proto::trouble::PathFault,
+    from: Vec<String>,
+    from_total: usize,
+    /// Whether the fault lies at the host, and not on a single path to it.
+    blames_host: bool,
+}
+
+impl From<eggs_registry_state::FailingPaths> for PathJson {
+    fn from(paths: eggs_registry_state::FailingPaths) -> Self {
+        Self {
+            to: paths.to.to_string(),
+            host: paths.host,
+            fault: paths.fault,
+            from_total: paths.from.len(),
+            from: paths.from.into_iter().take(PATHS_MAX).collect(),
+            blames_host: paths.blames_host,
+        }
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -142,10 +171,12 @@ impl AppliedState {
 
     pub(crate) fn health_json(&self) -> HealthJson {
         let health = self.health();
+        let paths = eggs_registry_state::failing_paths(&self.shared.view);
         HealthJson {
             severity: health.severity,
             headline: headline(&health),
             findings: health.findings,
+            paths: paths.into_iter().take(PATHS_MAX).map(Into::into).collect(),
         }
     }
 

@@ -277,7 +277,10 @@ async fn restricted_client_reads_the_map_and_cannot_make_changes() {
     let kinds: BTreeSet<&str> = forbidden().iter().map(RegistryRequest::kind).collect();
     let all = RegistryRequest::KINDS.iter().copied();
     let missing: Vec<&str> = all.filter(|kind| !kinds.contains(kind)).collect();
-    assert_eq!(missing, ["GetMap", "GetMapPart", "GetRateAllowance"]);
+    assert_eq!(
+        missing,
+        ["GetMap", "GetMapPart", "GetRateAllowance", "ReportTroubles"]
+    );
     for request in forbidden() {
         let answer = thief.call_registry(request.clone(), CALL).await;
         let denied = matches!(&answer, Err(GroupError::Refused(Refusal::Denied(_))));

@@ -19,7 +19,7 @@ const RIGHTS: &[(&str, &str)] = &[
     (
         "client, shard, cdc, blocks, gc",
         "GetMap GetMapPart GetLastKnown GetHealth GetDataStatus ListWork GetUpgradeStatus \
-         ListLostProcesses GetClock ListDisks ListReviews",
+         ListLostProcesses GetClock ListDisks ListReviews ReportTroubles",
     ),
     ("client, gc", "ReportScheduledJob ListScheduledJobs"),
     ("client", "IssueSignInCode"),
@@ -70,6 +70,7 @@ fn all_requests(about: &str) -> BTreeMap<&'static str, RegistryRequest> {
             demand: Default::default(),
         }
         .into(),
+        eggs_proto::trouble::ReportTroubles(Vec::new()).into(),
     ];
     let all = requests_about(node)
         .into_iter()

@@ -17,12 +17,14 @@ mod rebuilding;
 mod remedy;
 mod replicas;
 mod space;
+mod troubles;
 mod words;
 
 pub use groups::{GroupCondition, registry_without_quorum};
 pub use jobs::JobLag;
 pub use remedy::Remedy;
 pub use replicas::replica_troubles;
+pub use troubles::{FailingPaths, correct_remedies, failing_paths};
 
 pub(crate) type HealthFinding = eggs_proto::registry::HealthFinding<Remedy>;
 
@@ -31,7 +33,7 @@ use eggs_proto::registry::HealthReport;
 use crate::ClusterView;
 
 /// The codes of all findings, those of the server included, in alphabetical order.
-pub const HEALTH_CODES: [&str; 42] = [
+pub const HEALTH_CODES: [&str; 48] = [
     "BACKUP_OLD",
     "CLOCK_SKEW",
     "CLUSTER_FULL",
@@ -46,6 +48,7 @@ pub const HEALTH_CODES: [&str; 42] = [
     "DISK_ROLLED_BACK",
     "DISK_SLOW",
     "DISK_STALE",
+    "DISK_STALLS",
     "FAILING_DISKS_IN_USE",
     "FAILURE_DOMAINS_BELOW_SCHEME",
     "FILES_ENDANGERED",
@@ -58,12 +61,17 @@ pub const HEALTH_CODES: [&str; 42] = [
     "GROUP_STALLED",
     "GROUP_WITHOUT_LEADER",
     "GROUP_WITHOUT_QUORUM",
+    "LINK_SLOW",
     "METADATA_DISK_FULL",
+    "METADATA_DISK_STALLS",
     "MIRROR_BEHIND",
     "NODE_DOWN",
     "NO_DISKS",
+    "PATH_CUT",
+    "PATH_LOSES_LARGE_PACKETS",
     "REGISTRY_OUT_OF_TOUCH",
     "REGISTRY_WITHOUT_LEADER",
+    "REPAIR_WAITS",
     "REPLICA_DIFFERS",
     "REPLICA_LAGGING",
     "REPLICA_REBUILDING",
@@ -78,6 +86,8 @@ pub const HEALTH_CODES: [&str; 42] = [
 
 pub fn check_health(view: &ClusterView) -> HealthReport<Remedy> {
     let mut findings = Vec::new();
+    // The cause of other findings comes before them.
+    troubles::check(view, &mut findings);
     groups::check(view, &mut findings);
     processes::check(view, &mut findings);
     rebuilding::check(view, &mut findings);
@@ -91,5 +101,6 @@ pub fn check_health(view: &ClusterView) -> HealthReport<Remedy> {
     data::check(view, &mut findings);
     backup::check(view, &mut findings);
     jobs::check(view, &mut findings);
+    correct_remedies(&mut findings, &view.troubles);
     HealthReport::from_findings(findings)
 }

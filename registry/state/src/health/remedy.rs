@@ -11,6 +11,14 @@ pub enum Remedy {
     /// Add a process in place of this lost one.
     ReplaceProcess(NodeId),
     ReadLog(NodeId),
+    /// This process runs, but does not answer.
+    LookAtHung(NodeId),
+    /// Test the network up to the host of this process.
+    CheckPath(NodeId),
+    /// Look at the network interface of this process.
+    CheckLink(NodeId),
+    /// Look at what the kernel says about the disks of this process.
+    CheckDisks(NodeId),
     /// Look at the free space of this process.
     CheckSpace(NodeId),
     /// Run `eggscli` with these arguments.

@@ -128,6 +128,13 @@ const CODES: &[Described] = &[
         action: "`eggsrun --dir DIR start blocks3`",
     },
     Described {
+        code: "DISK_STALLS",
+        severity: "degraded",
+        meaning: "For 15 seconds, each small synced write to a disk has taken more than a second, or one has not ended.",
+        effect: "Clients move their blocks to other disks. A disk that hangs also becomes `DISK_MISSING`.",
+        action: "Read the kernel log of its host. If the disk is failing, [drain it](disks.md).",
+    },
+    Described {
         code: "FAILING_DISKS_IN_USE",
         severity: "down",
         meaning: "Too many failure domains report I/O errors at once. The registry keeps some of these disks in use.",
@@ -212,11 +219,25 @@ const CODES: &[Described] = &[
         action: "Start the processes that the finding names. If they are lost for good, [recover from the survivors](lost-quorum.md).",
     },
     Described {
+        code: "LINK_SLOW",
+        severity: "degraded",
+        meaning: "Clients have found a block server slow, and the registry has measured that its link is at least eight times slower than that of another.",
+        effect: "Clients avoid its disks if they can. Otherwise they wait, or their new files get less redundancy.",
+        action: "Check the speed and the errors of its network interface. See [failing paths](network.md#when-a-path-fails).",
+    },
+    Described {
         code: "METADATA_DISK_FULL",
         severity: "degraded or down",
         meaning: "The disk under the metadata of a process is nearly full.",
         effect: "Degraded: the other replicas have space. Down: creating, writing and renaming fail with `ENOSPC`. If the disk fills up completely, the process ends and restarts until there is space.",
         action: "Delete other files from this disk, or move replicas away: `eggscli meta balance`.",
+    },
+    Described {
+        code: "METADATA_DISK_STALLS",
+        severity: "degraded",
+        meaning: "As `DISK_STALLS`, for the disk of a process with metadata.",
+        effect: "Changes wait in each group whose majority needs this replica.",
+        action: "Read the kernel log of its host, and look for other programs that keep this disk busy.",
     },
     Described {
         code: "MIRROR_BEHIND",
@@ -240,6 +261,20 @@ const CODES: &[Described] = &[
         action: "`eggsrun --dir DIR start blocks0`",
     },
     Described {
+        code: "PATH_CUT",
+        severity: "degraded",
+        meaning: "A client or a process gets no connection to a server, and nothing says that the server has ended. Its host may also be off.",
+        effect: "Clients reach metadata through other servers. Their new files may get less redundancy.",
+        action: "The finding names both ends. If several hosts agree, look at the host of the server, and otherwise at the [path between the two](network.md#when-a-path-fails).",
+    },
+    Described {
+        code: "PATH_LOSES_LARGE_PACKETS",
+        severity: "degraded",
+        meaning: "Small packets reach a server, but large ones get lost. A link on the way has a smaller MTU than its ends.",
+        effect: "Connections on that path use small packets. New clients stall for some seconds first.",
+        action: "Give all interfaces, switches and tunnels on the [path](network.md#when-a-path-fails) the same MTU.",
+    },
+    Described {
         code: "REGISTRY_OUT_OF_TOUCH",
         severity: "degraded",
         meaning: "The registry process that serves this page hears no news from the other two.",
@@ -252,6 +287,13 @@ const CODES: &[Described] = &[
         meaning: "The registry has no leader. For the first five seconds, that is only `degraded`.",
         effect: "Files stay usable. Changes of the cluster map wait.",
         action: "`eggsrun --dir DIR status`, then start the registry processes that are down. If a majority is lost for good, [recover from the survivors](lost-quorum.md).",
+    },
+    Described {
+        code: "REPAIR_WAITS",
+        severity: "degraded",
+        meaning: "A collector does not repair lost blocks. The finding says why: too many silent failure domains, no free failure domain, no space, or too few readable blocks.",
+        effect: "Files with lost blocks keep their reduced redundancy.",
+        action: "Follow the finding. `eggscli gc status` shows it, too. See [repair](background-work.md#repair).",
     },
     Described {
         code: "REPLICA_DIFFERS",

@@ -23,4 +23,5 @@ mod schemes;
 mod silence;
 mod slow;
 mod succession;
+mod troubles;
 mod upgrade;

@@ -9,17 +9,21 @@
 
 mod extent_repair;
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use eggs_proto::shard::PlacedBlock;
 use eggs_proto::{DiskId, EXCLUDE_MAX, Extent, InodeId, MacTag};
 use futures::future::join_all;
+use tokio::time::Instant;
 
 use crate::error::ClientError;
+use crate::flow::IdleDeadline;
 use crate::health::DiskFault;
 use crate::maintenance::Maintenance;
 use crate::raw::shard::unexpected_reply;
-use crate::read::RebuildSource;
-use crate::write::write_block;
+use crate::read::{RebuildSource, RebuiltBlock};
+use crate::write::{RENEW_AFTER, write_block};
 
 pub use extent_repair::{ExtentRepair, RepairAction, RepairEvent, Repaired};
 
@@ -75,28 +79,45 @@ impl Maintenance<'_> {
         let shard = file.shard();
         let mut exclude = self.inner.disk_health.avoided().failed;
         exclude.extend(avoid.iter().take(EXCLUDE_MAX.saturating_sub(exclude.len())));
-        let Some(mut repair) = ExtentRepair::new(file, extent, indexes, exclude) else {
+        let begin = || ExtentRepair::new(file, extent, indexes, exclude.clone());
+        let Some(mut repair) = begin() else {
             return Ok(Repaired::default());
         };
-        let mut event = RepairEvent::Begun;
-        let mut failure = None;
+        let (mut event, began) = (RepairEvent::Begun, Instant::now());
+        let (mut failure, mut rebuilt, mut is_renewed) = (None, Vec::new(), false);
         loop {
             event = match repair.next_action(event) {
                 RepairAction::Change(change) => {
                     RepairEvent::Changed(self.shard_change(shard, change).await?)
                 }
                 RepairAction::Write(placed) => {
-                    match self.write_rebuilt(file, extent, &placed, source).await {
-                        Ok(proofs) => RepairEvent::Written(proofs),
-                        Err(error) => {
-                            failure = Some(error);
-                            RepairEvent::Written(vec![None; placed.len()])
+                    let writing = async {
+                        let indexes = Vec::from_iter(placed.iter().map(|place| place.index));
+                        if !rebuilt
+                            .iter()
+                            .map(|it: &RebuiltBlock| &it.index)
+                            .eq(BTreeSet::from_iter(&indexes))
+                        {
+                            rebuilt = self.rebuild_from(file, extent, &indexes, source).await?;
                         }
-                    }
+                        if !is_renewed && began.elapsed() >= RENEW_AFTER {
+                            return Ok(vec![None; placed.len()]);
+                        }
+                        self.write_rebuilt(file, &placed, &rebuilt).await
+                    };
+                    RepairEvent::Written(writing.await.unwrap_or_else(|error| {
+                        failure = Some(error);
+                        vec![None; placed.len()]
+                    }))
                 }
                 RepairAction::Discard(change) => {
                     let _expires_anyway = self.shard_change(shard, change).await;
-                    return Err(failure.unwrap_or_else(|| unexpected_reply(shard)));
+                    if let Some(error) = failure {
+                        return Err(error);
+                    }
+                    // Reading took so long that the blocks need new capabilities.
+                    (repair, is_renewed) = (begin().ok_or_else(|| unexpected_reply(shard))?, true);
+                    RepairEvent::Begun
                 }
                 RepairAction::End(repaired) => return Ok(repaired),
                 RepairAction::Unexpected => return Err(unexpected_reply(shard)),
@@ -104,16 +125,13 @@ impl Maintenance<'_> {
         }
     }
 
-    /// Rebuilds and writes the blocks. Returns a proof for each written block; at least one.
+    /// Writes the blocks. Returns a proof for each written block; at least one.
     async fn write_rebuilt(
         self,
         file: InodeId,
-        extent: &Extent,
         placed: &[PlacedBlock],
-        source: RebuildSource,
+        rebuilt: &[RebuiltBlock],
     ) -> Result<Vec<Option<MacTag>>, ClientError> {
-        let indexes: Vec<u8> = placed.iter().map(|place| place.index).collect();
-        let rebuilt = self.rebuild_from(file, extent, &indexes, source).await?;
         let writes = placed.iter().map(|place| {
             let of_place = rebuilt.iter().find(|block| block.index == place.index);
             let bytes = of_place.map(|block| block.bytes.clone());
@@ -132,7 +150,10 @@ impl Maintenance<'_> {
         place: &PlacedBlock,
         bytes: Bytes,
     ) -> Result<MacTag, ClientError> {
-        let written = write_block(&self.inner, place, bytes.into(), self.deadline()).await;
+        let deadline = IdleDeadline::new(self.deadline());
+        let transfer = self.inner.uploads.prepare_transfer(bytes.len() as u64);
+        transfer.begin(&deadline).await?;
+        let written = write_block(&self.inner, place, bytes.into(), &transfer, &deadline).await;
         if let Err(error) = &written {
             let disk_id = place.facts.disk_id;
             self.inner

@@ -27,6 +27,7 @@ use crate::{
     RequestId, UnexpectedReply,
 };
 
+pub use crate::trouble::ReportTroubles;
 pub use administration::*;
 pub use disks::*;
 pub use jobs::*;
@@ -118,6 +119,7 @@ macro_rules! registry_requests {
             ReportScheduledJob(ReportScheduledJob) -> (),
             ListScheduledJobs(ListScheduledJobs) -> Vec<ScheduledJobStatus>,
             GetLoadSources(GetLoadSources) -> Option<LoadSources>,
+            ReportTroubles(ReportTroubles) -> (),
         }
     };
 }

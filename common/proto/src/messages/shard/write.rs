@@ -159,7 +159,8 @@ pub struct ReplaceBlocks {
     pub offset: u64,
     /// Positions of the blocks in the extent; they must be pending.
     pub indexes: Vec<u8>,
-    /// Disks that placement must avoid.
+    /// Disks that placement must avoid, besides those of the blocks. If it is empty, the blocks may
+    /// stay on their disks: the writer needs only new capabilities.
     pub exclude: Vec<DiskId>,
 }
 

@@ -44,8 +44,10 @@ impl Operation for ReplaceBlocks {
         if self.indexes.len() > blocks.len() {
             return Ok(ReplacementDisks::default());
         }
-        // The writer asks because writes to these disks failed, so they are excluded.
+        // A writer that excludes nothing needs only new capabilities. Otherwise it asks because
+        // writes to these disks failed.
         let failed = blocks_at(&blocks, &self.indexes).map(|block| block.disk_id);
+        let failed = failed.filter(|_| !self.exclude.is_empty());
         let places = BlockRelocation {
             class,
             block_bytes: layout.block_bytes(),
@@ -173,7 +175,7 @@ mod tests {
         let mut bench = Bench::new();
         let file = bench.create_transient();
         let old = bench.add_extent(file, 0).unwrap();
-        let new = placed(bench.change(replace_change(file, &[4, 1], &[])));
+        let new = placed(bench.change(replace_change(file, &[4, 1], &[old[4].facts.disk_id])));
         assert_eq!((new[0].index, new[1].index), (4, 1));
         let old_disks: Vec<_> = old.iter().map(|block| block.facts.disk_id).collect();
         for block in &new {
@@ -208,6 +210,17 @@ mod tests {
     }
 
     #[test]
+    fn without_exclusions_a_block_gets_a_new_capability_for_its_disk() {
+        let mut bench = Bench::new();
+        bench.map = map_of(6);
+        let file = bench.create_transient();
+        let old = bench.add_extent(file, 0).unwrap();
+        let new = placed(bench.change(replace_change(file, &[5], &[])));
+        assert_eq!(new[0].facts.disk_id, old[5].facts.disk_id);
+        assert!(new[0].expiry > old[5].expiry);
+    }
+
+    #[test]
     fn bad_lists_are_refused() {
         let mut bench = Bench::new();
         let file = bench.create_transient();
@@ -227,9 +240,12 @@ mod tests {
         let mut bench = Bench::new();
         bench.map = map_of(6);
         let file = bench.create_transient();
-        bench.add_extent(file, 0).unwrap();
-        assert_eq!(placed(bench.change(replace_change(file, &[5], &[]))), []);
-        let refused = bench.change(replace_change(file, &[4, 3, 2], &[]));
+        let failed = [bench.add_extent(file, 0).unwrap()[5].facts.disk_id];
+        assert_eq!(
+            placed(bench.change(replace_change(file, &[5], &failed))),
+            []
+        );
+        let refused = bench.change(replace_change(file, &[4, 3, 2], &failed));
         assert!(matches!(refused, Err(Refusal::NoSpace { needed: 5, .. })));
         assert_eq!(bench.garbage().len(), 1);
     }

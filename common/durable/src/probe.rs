@@ -1,0 +1,14 @@
+//! Tests a disk with a real write.
+
+use std::io::{self, Write as _};
+use std::path::Path;
+
+/// Writes and syncs one page in a new file in `dir`. The file has no name, so nothing is left.
+///
+/// # Errors
+/// Those of the file system, such as `ReadOnlyFilesystem`. On a frozen one, the call does not end.
+pub fn probe_write(dir: &Path) -> io::Result<()> {
+    let mut file = tempfile::tempfile_in(dir)?;
+    file.write_all(&[0; 4096])?;
+    file.sync_data()
+}

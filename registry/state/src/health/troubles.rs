@@ -1,0 +1,267 @@
+//! Checks what processes and clients report: failing paths, disks that stall, repair that waits.
+//!
+//! **Invariant:** one witness blames a path, and only several blame a host. The report of a client
+//! changes no remedy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+
+use eggs_proto::registry::Severity;
+use eggs_proto::trouble::{PathFault, RepairWait, Trouble, Witness};
+use eggs_proto::{DiskState, NodeId, ProcessRole};
+
+use super::words::{show_count, show_list};
+use super::{HealthFinding, Remedy};
+use crate::ClusterView;
+
+/// The paths to one process that fail in one way.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailingPaths {
+    pub to: NodeId,
+    /// The host of that process.
+    pub host: Option<IpAddr>,
+    pub fault: PathFault,
+    /// The processes, and the hosts of clients, that have reported it.
+    pub from: Vec<String>,
+    /// Witnesses on several hosts agree, so the fault lies at or near the host of the process.
+    pub blames_host: bool,
+}
+
+impl std::fmt::Display for FailingPaths {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (to, host) = (
+            self.to,
+            self.host.map_or(String::new(), |it| format!(" at {it}")),
+        );
+        match (self.fault, self.blames_host) {
+            (PathFault::Slow, _) => write!(f, "{to}{host}"),
+            (_, true) => write!(
+                f,
+                "{to}{host} from several hosts ({})",
+                show_list(&self.from)
+            ),
+            (_, false) => write!(f, "{to}{host} only from {}", show_list(&self.from)),
+        }
+    }
+}
+
+/// Groups the reports about paths. It leaves out suspicions, and processes that are not in the map.
+pub fn failing_paths(view: &ClusterView) -> Vec<FailingPaths> {
+    let host_of = |node| {
+        Some(
+            view.map
+                .node(node)?
+                .address
+                .parse::<SocketAddr>()
+                .ok()?
+                .ip(),
+        )
+    };
+    let mut witnesses: BTreeMap<_, Vec<Witness>> = BTreeMap::new();
+    for (witness, trouble) in &view.troubles {
+        let Trouble::Path { to, fault } = *trouble else {
+            continue;
+        };
+        let is_registry =
+            matches!(witness, Witness::Process(it) if it.role() == ProcessRole::Registry);
+        let counts = match fault {
+            PathFault::Cut | PathFault::LosesLargePackets => true,
+            PathFault::Slow => is_registry,
+            PathFault::Hangs | PathFault::Unheard => false,
+        };
+        if counts && view.map.node(to).is_some() {
+            witnesses.entry((fault, to)).or_default().push(*witness);
+        }
+    }
+    let describe = |((fault, to), from): ((PathFault, NodeId), Vec<Witness>)| {
+        let (names, hosts): (Vec<_>, BTreeSet<_>) = (from.into_iter())
+            .map(|witness| match witness {
+                Witness::Process(node) => (node.to_string(), host_of(node)),
+                Witness::Client(host) => (format!("a client at {host}"), Some(host)),
+            })
+            .unzip();
+        FailingPaths {
+            to,
+            host: host_of(to),
+            fault,
+            from: names,
+            blames_host: hosts.len() > 1 || fault == PathFault::Slow,
+        }
+    };
+    let mut all = Vec::from_iter(witnesses.into_iter().map(describe));
+    // A host that is cut off reports all others, so the one with most witnesses comes first.
+    all.sort_by_key(|it| std::cmp::Reverse(it.from.len()));
+    all
+}
+
+pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
+    let paths = failing_paths(view);
+    let of = |fault| Vec::from_iter(paths.iter().filter(|it| it.fault == fault));
+    let mut add = |code: &str, what: String, affects: &str, remedy| {
+        findings.push(HealthFinding {
+            code: code.into(),
+            severity: Severity::Degraded,
+            what,
+            affects: affects.into(),
+            remedy,
+        });
+    };
+    if let all @ [first, ..] = &of(PathFault::Cut)[..] {
+        let what = format!("no connection reaches {}", show_list(all));
+        let affects = "the path is cut, or that host is off; clients go through other servers, and \
+                       their new files may get less redundancy";
+        add("PATH_CUT", what, affects, Remedy::CheckPath(first.to));
+    }
+    if let all @ [first, ..] = &of(PathFault::LosesLargePackets)[..] {
+        let what = format!("only small packets reach {}", show_list(all));
+        let affects = "a link on the way has a smaller MTU than its ends; connections there use \
+                       small packets, and new ones stall for some seconds";
+        add(
+            "PATH_LOSES_LARGE_PACKETS",
+            what,
+            affects,
+            Remedy::CheckPath(first.to),
+        );
+    }
+    if let all @ [first, ..] = &of(PathFault::Slow)[..] {
+        let what = format!(
+            "the link is many times slower than those of others: {}",
+            show_list(all)
+        );
+        let affects = "clients avoid its disks if they can; otherwise they wait, or their new \
+                       files get less redundancy";
+        add("LINK_SLOW", what, affects, Remedy::CheckLink(first.to));
+    }
+    let (mut disks, mut metadata, mut waits) = (Vec::new(), Vec::new(), BTreeSet::new());
+    for (witness, trouble) in &view.troubles {
+        match (*witness, *trouble) {
+            (Witness::Process(node), Trouble::DiskStalls(disk)) => {
+                let info = view
+                    .map
+                    .disk(disk)
+                    .filter(|it| it.state != DiskState::Decommissioned);
+                disks.extend(
+                    info.filter(|it| it.node == node)
+                        .map(|_| (node, format!("{disk} of {node}"))),
+                );
+            }
+            (Witness::Process(node), Trouble::MetadataDiskStalls) => metadata.push(node),
+            (Witness::Process(node), Trouble::RepairWaits(wait))
+                if node.role() == ProcessRole::Gc =>
+            {
+                waits.insert(wait);
+            }
+            (Witness::Client(_), _) | (_, Trouble::Path { .. } | Trouble::RepairWaits(_)) => {}
+        }
+    }
+    let (owners, names): (Vec<_>, Vec<_>) = disks.into_iter().unzip();
+    if let Some(&first) = owners.first() {
+        let number = show_count(names.len(), "disk", "disks");
+        let what = format!(
+            "small writes take seconds or hang on {number}: {}",
+            show_list(&names)
+        );
+        add(
+            "DISK_STALLS",
+            what,
+            "clients move their blocks to other disks",
+            Remedy::CheckDisks(first),
+        );
+    }
+    if let Some(first) = metadata.first() {
+        let what = format!(
+            "small writes take seconds or hang on the disk of {}",
+            show_list(&metadata)
+        );
+        let affects = "changes wait in each group whose majority needs such a replica";
+        add(
+            "METADATA_DISK_STALLS",
+            what,
+            affects,
+            Remedy::CheckDisks(*first),
+        );
+    }
+    if let Some(wait) = waits.first() {
+        let (why, remedy) = explain_wait(view, *wait);
+        let affects = "files with lost blocks keep their reduced redundancy";
+        add(
+            "REPAIR_WAITS",
+            format!("repair waits, because {why}"),
+            affects,
+            remedy,
+        );
+    }
+}
+
+fn explain_wait(view: &ClusterView, wait: RepairWait) -> (&'static str, Remedy) {
+    let silent = view
+        .map
+        .disks
+        .iter()
+        .find(|it| it.state == DiskState::Stale);
+    let list = Remedy::Command("disk list".into());
+    let start = silent
+        .filter(|it| !view.is_up(it.node))
+        .map(|it| Remedy::StartProcess(it.node));
+    match wait {
+        RepairWait::TooManySilent => (
+            "more than a third of the failure domains is silent, which points to the network; if \
+             their disks are lost, decommission each of them",
+            silent.map_or(list, |it| {
+                Remedy::OperatorCommand(format!("disk set {} decommissioned", it.disk_id))
+            }),
+        ),
+        RepairWait::NoDomain => (
+            "each working failure domain has a block of the extent already; bring the silent disks \
+             back, or add a host",
+            start.unwrap_or(list),
+        ),
+        RepairWait::NoSpace => (
+            "the disks that could take the blocks are full; add disks, or delete files",
+            list,
+        ),
+        RepairWait::NoSources => (
+            "too few of the other blocks can be read; bring the silent disks back",
+            start.unwrap_or(Remedy::Command("gc damaged".into())),
+        ),
+    }
+}
+
+/// Replaces the advice to start a process that runs, or whose host does not answer at all.
+pub fn correct_remedies(findings: &mut [HealthFinding], troubles: &[(Witness, Trouble)]) {
+    for finding in findings {
+        let silent = match &finding.remedy {
+            Remedy::StartProcess(node) => *node,
+            Remedy::RestoreQuorum(nodes) if nodes.len() == 1 => nodes[0],
+            _starts_nothing => continue,
+        };
+        let fault = troubles.iter().filter_map(|it| match it {
+            (Witness::Process(_), Trouble::Path { to, fault }) if to.place() == silent.place() => {
+                Some(*fault)
+            }
+            _about_others => None,
+        });
+        let (note, remedy) = match fault.filter(|it| *it != PathFault::Slow).max() {
+            Some(PathFault::Cut) => (
+                "does not answer at all: its host is off, or cut off",
+                Remedy::CheckPath(silent),
+            ),
+            Some(PathFault::LosesLargePackets) => (
+                "runs, but large packets get lost",
+                Remedy::CheckPath(silent),
+            ),
+            Some(PathFault::Hangs) => ("runs, but does not answer", Remedy::LookAtHung(silent)),
+            Some(PathFault::Unheard) => ("runs and answers", Remedy::ReadLog(silent)),
+            Some(PathFault::Slow) | None => continue,
+        };
+        finding.what = format!("{}; {silent} {note}", finding.what);
+        // A host that is lost for good looks like one that is cut off.
+        if matches!(
+            (&finding.remedy, &remedy),
+            (Remedy::RestoreQuorum(_), Remedy::CheckPath(_))
+        ) {
+            finding.affects += "; if the hosts are lost for good, see `eggscli meta recover`";
+        }
+        finding.remedy = remedy;
+    }
+}
