@@ -4,7 +4,7 @@
 //! |---|---|
 //! | idle buffers for reads, and those for writes | an eighth each |
 //! | the pool: all of the following | three quarters |
-//! | what readers have fetched ahead | half of the pool, divided among those that are active |
+//! | the windows of the readers that are active | half of the pool, in equal parts |
 //! | extents that writers gather or upload | seven eighths of the pool |
 //! | of these, the ones that are not full yet | half of the pool |
 //!
@@ -26,6 +26,8 @@ pub(crate) const UNIT_BYTES: usize = 256 << 10;
 const IDLE_IF_SHORT: Duration = Duration::from_millis(500);
 /// Otherwise it does so after this time.
 const IDLE: Duration = Duration::from_secs(60);
+/// Least time between two looks at all readers.
+const LOOK_PAUSE: Duration = Duration::from_millis(50);
 
 /// An eighth of the memory of the host or the cgroup, from 128 MiB to 4 GiB.
 pub(crate) static DEFAULT_BYTES: LazyLock<u64> = LazyLock::new(|| {
@@ -52,9 +54,9 @@ fn cgroup_limit(root: &Path, groups: &str) -> Option<u64> {
 
 /// A reader that has fetched ahead.
 pub(crate) trait ReadaheadOwner: Send + Sync {
-    /// Drops what it has fetched, unless it has read within `idle`. Returns true if it did. Must
-    /// not block.
-    fn release_if_idle(&self, idle: Duration) -> bool;
+    /// Returns for how long it has not read. If that is at least `limit`, it drops what it has
+    /// fetched. Must not block.
+    fn release_after(&self, limit: Duration) -> Duration;
 }
 
 pub(crate) struct MemoryPool {
@@ -62,9 +64,15 @@ pub(crate) struct MemoryPool {
     all: Arc<Semaphore>,
     writing: Arc<Semaphore>,
     gathering: Arc<Semaphore>,
-    /// The readers with memory, and the time of the last look at them.
-    readers: Mutex<(Vec<Weak<dyn ReadaheadOwner>>, Instant)>,
+    readers: Mutex<KnownReaders>,
     active_readers: AtomicUsize,
+}
+
+/// The readers with memory, and the last look at them.
+struct KnownReaders {
+    owners: Vec<Weak<dyn ReadaheadOwner>>,
+    looked: Instant,
+    last_limit: Duration,
 }
 
 /// Memory of a writer. Dropping it returns the memory.
@@ -82,38 +90,41 @@ impl MemoryPool {
             all: Arc::new(Semaphore::new(units)),
             writing: Arc::new(Semaphore::new(units / 8 * 7)),
             gathering: Arc::new(Semaphore::new(units / 2)),
-            readers: Mutex::new((Vec::new(), Instant::now())),
+            readers: Mutex::new(KnownReaders {
+                owners: Vec::new(),
+                looked: Instant::now(),
+                last_limit: IDLE,
+            }),
             active_readers: AtomicUsize::new(0),
         }
     }
 
-    /// How many bytes one reader may fetch ahead.
+    /// How many bytes one reader may fetch ahead. Readers that pause do not count.
     pub(crate) fn reader_share(&self) -> u64 {
+        self.release_readers(IDLE);
         let readers = self.active_readers.load(Ordering::Relaxed).max(1);
         (self.units / 2 / readers) as u64 * UNIT_BYTES as u64
     }
 
     /// Notes a reader that is about to fetch ahead, for the first time since it was released.
     pub(crate) fn add_reader(&self, reader: Weak<dyn ReadaheadOwner>) {
-        let (readers, _) = &mut *self.readers.lock();
-        readers.retain(|it| it.strong_count() > 0);
-        readers.push(reader);
-        self.active_readers.store(readers.len(), Ordering::Relaxed);
+        self.readers.lock().owners.push(reader);
     }
 
-    /// Takes memory from readers that wait, if the others need more than they have.
-    pub(crate) fn release_idle_readers(&self, wanted_bytes: u64) {
-        let is_short = self.reader_share() < wanted_bytes;
-        self.release_readers(if is_short { IDLE_IF_SHORT } else { IDLE });
-    }
-
-    fn release_readers(&self, idle: Duration) {
-        let (readers, looked) = &mut *self.readers.lock();
-        if looked.elapsed() >= IDLE_IF_SHORT / 10 {
-            readers.retain(|it| it.upgrade().is_some_and(|it| !it.release_if_idle(idle)));
-            self.active_readers.store(readers.len(), Ordering::Relaxed);
-            *looked = Instant::now();
+    /// Takes the memory of readers that have paused for `limit`, and counts the active ones.
+    fn release_readers(&self, limit: Duration) {
+        let mut readers = self.readers.lock();
+        if readers.looked.elapsed() < LOOK_PAUSE && limit >= readers.last_limit {
+            return;
         }
+        let mut active = 0;
+        readers.owners.retain(|owner| {
+            let idle = owner.upgrade().map_or(limit, |it| it.release_after(limit));
+            active += usize::from(idle < IDLE_IF_SHORT);
+            idle < limit
+        });
+        (readers.looked, readers.last_limit) = (Instant::now(), limit);
+        self.active_readers.store(active, Ordering::Relaxed);
     }
 
     /// Takes memory for bytes that a reader fetches ahead, if there is some.
@@ -147,7 +158,7 @@ impl MemoryPool {
             .expect(open);
         let mut taking = std::pin::pin!(self.all.clone().acquire_many_owned(units));
         loop {
-            if let Ok(permit) = timeout(IDLE_IF_SHORT / 10, &mut taking).await {
+            if let Ok(permit) = timeout(LOOK_PAUSE, &mut taking).await {
                 let _all = permit.expect(open);
                 return WritePermit { _writing, _all };
             }

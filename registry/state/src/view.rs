@@ -11,7 +11,7 @@ use eggs_proto::trouble::{Trouble, Witness};
 use eggs_proto::upgrade::{ProcessVersion, ProgramVersion, UpgradeStatus};
 use eggs_proto::{
     Checksum, ClusterMap, DiskId, DiskKey, Epoch, GroupId, GroupInfo, InodeId, IssuedIdentity,
-    NodeId, Quota, Time,
+    NodeId, ProcessRole, Quota, Time,
 };
 
 use crate::ops::known_identity;
@@ -265,9 +265,20 @@ pub fn client_identity(store: &dyn StoreRead, name: &str) -> Result<Option<Issue
     Ok(known_identity(store, name)?.map(|known| known.issued))
 }
 
-/// The processes that serve requests and have been silent for so long, with their addresses.
+/// The processes that serve requests and have been silent for so long, with their addresses. A
+/// block server whose disks are all decommissioned may stay away.
 pub fn silent_nodes(store: &dyn StoreRead, ms: u64) -> Result<Vec<(NodeId, SocketAddr)>, Fault> {
-    nodes_by_silence(store, ms..)
+    let mut silent = nodes_by_silence(store, ms..)?;
+    if silent
+        .iter()
+        .any(|(node, _)| node.role() == ProcessRole::Blocks)
+    {
+        let disks = disks::list(store)?.into_iter().map(|(_, record)| record);
+        let in_service = disks.filter(|it| !it.condition.is_decommissioned());
+        let in_service = std::collections::BTreeSet::from_iter(in_service.map(|it| it.node));
+        silent.retain(|(node, _)| node.role() != ProcessRole::Blocks || in_service.contains(node));
+    }
+    Ok(silent)
 }
 
 /// Those that have sent a heartbeat within that time.
@@ -282,8 +293,7 @@ fn nodes_by_silence(
     let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
     let mut nodes = tables::list::<NodeId, NodeRecord>(store, NODES)?;
     nodes.retain(|(node, record)| {
-        node.role() != eggs_proto::ProcessRole::Gc
-            && silence_ms.contains(&cluster.silent_ms(record.seen_ms))
+        node.role() != ProcessRole::Gc && silence_ms.contains(&cluster.silent_ms(record.seen_ms))
     });
     let addresses = nodes
         .into_iter()

@@ -57,7 +57,8 @@ pub(super) fn rules(matter: PacketFault, from: Option<u8>, to: &[u8]) -> Vec<Str
         some => {
             let received = |number: &u8| {
                 let sender = from.map_or(String::new(), |_| format!("{sender} "));
-                format!("{sender}oifname \"{}\" {what}", link(*number).0)
+                // A packet of the hub itself still has the interface that it had before.
+                format!("{sender}ip daddr {} {what}", link(*number).1)
             };
             some.iter().map(received).collect()
         }
@@ -96,8 +97,8 @@ mod tests {
         };
         check(None, &[], "iifname \"v*\"");
         check(Some(3), &[], "iifname \"v3\"");
-        check(None, &[4], "oifname \"v4\""); // clients, too
-        check(Some(3), &[4], "iifname \"v3\" oifname \"v4\"");
+        check(None, &[4], "ip daddr 10.77.4.2"); // clients, too
+        check(Some(3), &[4], "iifname \"v3\" ip daddr 10.77.4.2");
         let all = rules(PacketFault::Lost { permille: 1000 }, Some(3), &[]);
         assert_eq!(all, ["iifname \"v3\" meta l4proto tcp counter drop"]);
         let doubled = rules(PacketFault::Doubled { permille: 5 }, None, &[1, 2]);

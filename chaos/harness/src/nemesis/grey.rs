@@ -5,6 +5,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use eggs_proto::ShardId;
+use eggs_proto::shard::{ShardQuery, Usage};
 
 use super::context::NemesisContext;
 use super::packets::tell;
@@ -110,13 +112,22 @@ async fn hold_until_named(
             check_culprit(&cluster.status()?["health"], &code, &victim)
         })
     });
-    let named = named.await;
+    let (named, reached) = (named.await, reach_all_shards(context).await);
     set_fault(false)?;
     context.recorder.healed(fault, what);
+    reached.with_context(|| format!("ask all shards while {what}"))?;
     let finding = named?.with_context(|| format!("health does not say that {what}"))?;
     context.recorder.note(&finding);
     let cluster = context.cluster.clone();
     tokio::task::spawn_blocking(move || cluster.wait_healthy()).await?
+}
+
+/// The workload uses only a few shards, and the victim may lead none of them.
+async fn reach_all_shards(context: &NemesisContext) -> Result<()> {
+    let client = context.client.with_timeout(NOTICED);
+    let queries = ShardId::all().map(|shard| client.shard_query::<Usage>(shard, ShardQuery::Usage));
+    futures::future::try_join_all(queries).await?;
+    Ok(())
 }
 
 /// Returns the text of the finding, if the victim is the first process in it.

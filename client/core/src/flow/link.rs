@@ -189,8 +189,8 @@ impl Drop for LinkTransfer<'_> {
 }
 
 impl Client {
-    /// Waits for work that stores files. Returns `None` after `timeout`, but the time does not count
-    /// while the uploads of this client move and are limited by its link.
+    /// Waits for work that stores files. Returns `None` after `timeout`, but the time does not
+    /// count while the uploads of this client move and are limited by its link.
     pub async fn timeout_unless_uploading<T>(
         &self,
         timeout: Duration,

@@ -138,7 +138,7 @@ impl<T: Clone> Readahead<T> {
     /// Drops all segments of a reader that has paused. When it goes on, its window grows anew.
     pub(super) fn release(&mut self) {
         self.segments.clear();
-        self.run.start = self.run.end.saturating_sub(BEHIND).max(self.run.start);
+        self.run.start = self.run.end;
     }
 
     /// Continues the run, or begins another. Returns the end of the window.

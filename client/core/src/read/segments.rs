@@ -47,16 +47,16 @@ struct ReaderState {
 }
 
 impl ReadaheadOwner for Mutex<ReaderState> {
-    fn release_if_idle(&self, idle: Duration) -> bool {
-        let is_idle = |it: &ReaderState| {
-            it.waiting == 0 && it.last_read.is_none_or(|at| at.elapsed() >= idle)
+    fn release_after(&self, limit: Duration) -> Duration {
+        let Some(mut state) = self.try_lock().filter(|state| state.waiting == 0) else {
+            return Duration::ZERO;
         };
-        let Some(mut state) = self.try_lock().filter(|state| is_idle(state)) else {
-            return false;
-        };
-        state.readahead.release();
-        state.has_memory = false;
-        true
+        let idle = state.last_read.map_or(limit, |at| at.elapsed());
+        if idle >= limit {
+            state.readahead.release();
+            state.has_memory = false;
+        }
+        idle
     }
 }
 
@@ -90,7 +90,6 @@ impl ReadaheadSegments {
         } = context.inner;
         let state = &mut *self.0.lock();
         let wanted = downloads.stream_bytes(WINDOW_MAX).max(SLOW_WINDOW_BYTES);
-        memory.release_idle_readers(wanted);
         state.readahead.window_max = wanted.min(memory.reader_share());
         state.last_read = Some(Instant::now());
         let has_memory = &mut state.has_memory;

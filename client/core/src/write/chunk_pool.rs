@@ -3,8 +3,8 @@
 //! Allocating large buffers anew costs more than filling them, because the kernel clears their
 //! pages. So the pool keeps used chunks.
 //!
-//! **Invariant:** a chunk holds its part of the memory pool until the last reference to its bytes is
-//! dropped. That may be a request to a slow server.
+//! **Invariant:** a chunk holds its part of the memory pool until the last reference to its bytes
+//! is dropped. That may be a request to a slow server.
 
 use std::sync::Arc;
 

@@ -101,7 +101,7 @@ impl CallWatch {
     }
 }
 
-/// Lets a caller see whether its call makes progress: see [`Client::watched_by`](super::Client::watched_by).
+/// Lets a caller see whether its call makes progress: see [`crate::Client::watched_by`].
 #[derive(Clone, Default)]
 pub struct CallProgress(pub(super) Arc<Mutex<Option<CallWatch>>>);
 

@@ -146,7 +146,8 @@ impl ServerRoute {
                 return Some((Route::Relayed(relay), fault.or(Some(PathFault::Cut))));
             }
         }
-        Some((Route::USUAL, fault))
+        let loses_large = fault == Some(PathFault::LosesLargePackets);
+        Some((if loses_large { small } else { Route::USUAL }, fault))
     }
 
     fn take_route(&self, route: Route, fault: Option<PathFault>) {

@@ -9,7 +9,7 @@ use tokio::net::{TcpSocket, TcpStream};
 
 use crate::common::{LOCAL, LONG, ask, client, serve};
 
-const TIMEOUT: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Copies about a megabyte in each second.
 async fn trickle(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) {
@@ -45,7 +45,7 @@ fn slow_link_to(server: SocketAddr) -> SocketAddr {
 async fn a_request_and_its_reply_each_outlast_the_timeout() {
     let server = serve(ServerLimits::default());
     let (client, began) = (client(ClientLimits::default()), Instant::now());
-    let body = "echo".repeat(3 << 18);
+    let body = "echo".repeat(5 << 18);
     let reply = ask(&client, slow_link_to(server.address), TIMEOUT, body.clone()).await;
     assert!(reply.unwrap().body == body);
     assert!(began.elapsed() > 2 * TIMEOUT, "the link is not slow");

@@ -25,6 +25,7 @@ pub struct FailingPaths {
     pub from: Vec<String>,
     /// Witnesses on several hosts agree, so the fault lies at or near the host of the process.
     pub blames_host: bool,
+    witness_hosts: BTreeSet<Option<IpAddr>>,
 }
 
 impl std::fmt::Display for FailingPaths {
@@ -45,7 +46,7 @@ impl std::fmt::Display for FailingPaths {
     }
 }
 
-/// Groups the reports about paths. It leaves out suspicions, and processes that are not in the map.
+/// Groups the reports about paths. It leaves out suspicions, and processes that nothing needs.
 pub fn failing_paths(view: &ClusterView) -> Vec<FailingPaths> {
     let host_of = |node| {
         Some(
@@ -57,6 +58,20 @@ pub fn failing_paths(view: &ClusterView) -> Vec<FailingPaths> {
                 .ip(),
         )
     };
+    if view.troubles.is_empty() {
+        return Vec::new();
+    }
+    let disks = view
+        .map
+        .disks
+        .iter()
+        .filter(|it| it.state != DiskState::Decommissioned);
+    let others = view
+        .map
+        .current_nodes()
+        .map(|it| it.node)
+        .filter(|it| it.role() != ProcessRole::Blocks);
+    let needed = BTreeSet::from_iter(disks.map(|it| it.node).chain(others));
     let mut witnesses: BTreeMap<_, Vec<Witness>> = BTreeMap::new();
     for (witness, trouble) in &view.troubles {
         let Trouble::Path { to, fault } = *trouble else {
@@ -69,7 +84,7 @@ pub fn failing_paths(view: &ClusterView) -> Vec<FailingPaths> {
             PathFault::Slow => is_registry,
             PathFault::Hangs | PathFault::Unheard => false,
         };
-        if counts && view.map.node(to).is_some() {
+        if counts && needed.contains(&to) {
             witnesses.entry((fault, to)).or_default().push(*witness);
         }
     }
@@ -86,10 +101,13 @@ pub fn failing_paths(view: &ClusterView) -> Vec<FailingPaths> {
             fault,
             from: names,
             blames_host: hosts.len() > 1 || fault == PathFault::Slow,
+            witness_hosts: hosts,
         }
     };
     let mut all = Vec::from_iter(witnesses.into_iter().map(describe));
-    // A host that is cut off reports all others, so the one with most witnesses comes first.
+    // A host with a bad link finds fault with all others. That says nothing about them.
+    let blamed = BTreeSet::from_iter(all.iter().filter(|it| it.blames_host).map(|it| it.host));
+    all.retain(|it| blamed.contains(&it.host) || !it.witness_hosts.is_subset(&blamed));
     all.sort_by_key(|it| std::cmp::Reverse(it.from.len()));
     all
 }

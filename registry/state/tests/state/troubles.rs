@@ -39,6 +39,14 @@ fn one_client_blames_a_path_and_two_blame_a_host() {
     );
     view.troubles.push((client(2), path(PathFault::Cut)));
     assert!(failing_paths(&view)[0].blames_host);
+    for disk in view.map.disks.iter_mut().filter(|it| it.node == blocks(3)) {
+        disk.state = eggs_proto::DiskState::Decommissioned;
+    }
+    assert_eq!(
+        failing_paths(&view),
+        [],
+        "the operator has given the host up"
+    );
 }
 
 #[test]
