@@ -76,6 +76,16 @@ def tabulate_builds(page):
     return format_table(["CPU-s/GB, all processes", "`make dist`", "`make run`", "ratio", "target"], rows) + dist.cite(page) + quick.cite(page)
 
 
+def tabulate_links(page):
+    run, rows = SavedRun("bench-links"), []
+    for job in dict.fromkeys(what.rpartition(": ")[0] for what in run.figures):
+        rate, traffic, stat = (run[f"{job}: {what}"] for what in ("rate", "traffic", "slowest stat"))
+        cells = (rate, rate < 0.85), (traffic, traffic > 1.15), (stat, stat > 1)
+        rows.append([job, *(f"**{value:.2f}**" if is_missed else f"{value:.2f}" for value, is_missed in cells)])
+    header = ["job and number of files", "rate ÷ TCP (target 0.85)", "traffic ÷ bytes needed (1.15)", "slowest `stat` in s (1)"]
+    return format_table(header, rows) + run.cite(page)
+
+
 def list_systems(run):
     return [name for name, key in SYSTEMS.items() if f"{MAIN_JOBS[0]}: {key}: time" in run.figures]
 
@@ -175,6 +185,7 @@ MAIN_JOBS = [
 TABLES = {
     "overview": lambda page: tabulate_figures(page, "bench", OVERVIEW),
     "builds": tabulate_builds,
+    "links": tabulate_links,
     "jobs": tabulate_jobs,
     "counts of jobs": tabulate_counts,
     "main jobs": link_chart,

@@ -92,12 +92,22 @@ def lose_large_packets(site, dice):
     return host.name
 
 
+def check_one_disk_serves(site, server):
+    disks = [disk for disk in site.ask('disk list') if disk['node'] == server]
+    assert [disk['state'] for disk in disks].count('active') == 1, f'{server} does not serve its sound disk alone: {disks}'
+
+
 def freeze_disk(site, dice):
+    """The server is restarted meanwhile, unless it is the first."""
     host = dice.choice(site.servers)
     disk = dice.choice(site.list_disks(host))
     run('fsfreeze', '--freeze', disk)
     try:
-        wait_until_named(site, 'DISK_STALLS', f'blocks{site.servers.index(host)}')
+        number = site.servers.index(host)
+        wait_until_named(site, 'DISK_STALLS', f'blocks{number}')
+        if number > 0:
+            host.sh(f'systemctl restart eggsblocks@{number}')
+            retry(lambda: check_one_disk_serves(site, f'blocks{number}'), seconds=180)
     finally:
         run('fsfreeze', '--unfreeze', disk)
     return f'{disk.name} of {host.name}'

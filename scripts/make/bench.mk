@@ -46,6 +46,10 @@ bench-mirror: bench-programs ## snapshot and mirror of 100,000 files, beside rcl
 bench-scale: bench-programs ## registry, shards and collector with 10, 100 and 1,000 hosts; SCALE="--hosts 100" for less
 	$(BENCH) scale $(SCALE)
 
+bench-links: bench-programs ## a mount behind links of 20 to 1,000 Mbit/s, beside plain TCP; needs root
+	@scripts/deps.sh cluster-test
+	$(BENCH) links
+
 bench-tenants: bench-programs ## the latency of one identity while another floods the cluster
 	$(BENCH) tenants
 

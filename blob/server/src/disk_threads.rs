@@ -119,6 +119,13 @@ impl DiskThreads {
         self.0.state.lock().is_stuck(work as usize)
     }
 
+    /// Returns true if a job reads or writes blocks for a client or for repair.
+    pub fn is_working(&self) -> bool {
+        let running = self.0.state.lock().running;
+        let kinds = [WorkKind::Read, WorkKind::Write, WorkKind::Repair];
+        kinds.iter().any(|kind| running[*kind as usize] > 0)
+    }
+
     /// Starts no further job. Returns true if none runs any more.
     pub fn stop_jobs(&self) -> bool {
         let mut state = self.0.state.lock();

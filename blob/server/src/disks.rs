@@ -1,14 +1,16 @@
 //! The disks of this process, each with its threads and its latest report.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use eggs_block_store::{Disk, DiskUsage};
-use eggs_proto::DiskId;
+use eggs_cluster::{ProbeExcuse, SLOW_WRITE};
 use eggs_proto::activity::DiskDevice;
 use eggs_proto::registry::{DiskFigures, DiskLatencies, DiskRegistration};
+use eggs_proto::{DiskId, PAGE_BYTES};
 use parking_lot::Mutex;
 
 use crate::damage_reports::DamageReports;
@@ -22,6 +24,8 @@ const QUEUE_MAX: usize = 256;
 /// Age of a report, or of an unfinished probe, from which the report is withheld. The registry then
 /// sees the disk as silent.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(10);
+/// The probe after a slow write has this size, because a failing disk may still take a page fast.
+const LARGE_PROBE_BYTES: usize = 1 << 20;
 /// How long a stopping process waits for the last jobs of its disks.
 const RELEASE_WAIT: Duration = Duration::from_secs(1);
 
@@ -39,6 +43,8 @@ pub struct ServedDisk {
     device: DiskDevice,
     /// `None` between two probes.
     probe_began: Mutex<Option<Instant>>,
+    /// The last probe, or a write since then, was slow.
+    was_slow: AtomicBool,
 }
 
 /// One place for each disk of the command line. They fill in the order in which the disks open.
@@ -75,6 +81,7 @@ impl ServedDisks {
             device: find_device(disk.path()),
             report: Mutex::new(Some((Instant::now(), usage))),
             probe_began: Mutex::default(),
+            was_slow: AtomicBool::new(false),
             disk,
         });
         for place in &*self.0 {
@@ -192,10 +199,26 @@ impl ServedDisk {
     }
 
     /// Tests the disk with a write. Blocks.
-    pub(crate) fn probe_write(&self) {
-        *self.probe_began.lock() = Some(Instant::now());
-        self.disk.probe_write();
+    pub(crate) fn probe_write(&self) -> ProbeExcuse {
+        let (began, was_working) = (Instant::now(), self.pool.is_working());
+        *self.probe_began.lock() = Some(began);
+        let bytes = match self.was_slow.swap(false, Ordering::Relaxed) {
+            true => LARGE_PROBE_BYTES,
+            false => PAGE_BYTES,
+        };
+        self.disk.probe_write(bytes);
         *self.probe_began.lock() = None;
+        self.note_write(began.elapsed());
+        match was_working || self.pool.is_working() {
+            true => ProbeExcuse::Load,
+            false => ProbeExcuse::None,
+        }
+    }
+
+    fn note_write(&self, took: Duration) {
+        if took >= SLOW_WRITE {
+            self.was_slow.store(true, Ordering::Relaxed);
+        }
     }
 
     /// The latest report, unless it is too old or writes hang.
@@ -217,7 +240,10 @@ impl ServedDisk {
     pub(crate) fn record_latency(&self, work: WorkKind, took: Duration) {
         let window = match work {
             WorkKind::Read => &self.reads,
-            WorkKind::Write => &self.writes,
+            WorkKind::Write => {
+                self.note_write(took);
+                &self.writes
+            }
             WorkKind::Background | WorkKind::Repair | WorkKind::Scrub => return,
         };
         window.lock().record(Instant::now(), took);

@@ -29,6 +29,9 @@ use crate::{Args, BlockMetrics, BlockServer, DiskLimits, ServedDisks, memory};
 
 /// Time between updates of the disks' reports.
 const LOOK: Duration = Duration::from_secs(1);
+/// The time to finish requests and to release the disks. The unit of systemd allows far less,
+/// because systemd waits that time four times for a process whose thread hangs on a disk.
+const STOP_TIME: Duration = Duration::from_secs(8);
 /// Updates per removal of expired tombstones.
 const LOOKS_PER_SWEEP: u32 = 30;
 
@@ -131,7 +134,11 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     health.set_ready();
     tracing::info!(%address, "serving");
     let ended = exit_if_refused(announcing, stop.clone());
-    let ((), ended) = tokio::join!(server.run(stop), ended);
+    let stopping = async {
+        stop.cancelled().await;
+        eggs_obs::notify_stopping(STOP_TIME);
+    };
+    let ((), (), ended) = tokio::join!(stopping, server.run(stop.clone()), ended);
     disks.release_disks();
     ended
 }

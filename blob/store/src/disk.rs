@@ -177,10 +177,10 @@ impl Disk {
         self.fenced.load(Ordering::Acquire)
     }
 
-    /// Tests the disk with a small synced write, and fences it if it takes no changes any more.
-    pub fn probe_write(&self) {
+    /// Tests the disk with a synced write, and fences it if it takes no changes any more.
+    pub fn probe_write(&self, bytes: usize) {
         if self.check_writable().is_ok()
-            && let Err(error) = eggs_durable::probe_write(&self.paths.tmp)
+            && let Err(error) = eggs_durable::probe_write(&self.paths.tmp, bytes)
             && prevents_changes(&error)
             && self.refuse_if_missing().is_ok()
         {

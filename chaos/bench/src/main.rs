@@ -23,6 +23,7 @@ mod hostile_peers;
 mod huge;
 mod idle;
 mod limits;
+mod links;
 mod metadata;
 mod mirror;
 mod mount;
@@ -96,6 +97,8 @@ enum BenchCommand {
     Mirror(mirror::MirrorPlan),
     /// What the servers spend on 10, 100 and 1,000 hosts.
     Scale(scale::ScalePlan),
+    /// A mount behind links of 20 to 1,000 Mbit/s, beside plain TCP. Needs root.
+    Links(links::LinksPlan),
     /// One of the clients of `mount`.
     #[command(hide = true)]
     ClientProcess(mounted::ClientProcess),
@@ -153,6 +156,7 @@ fn main() -> Result<()> {
         Some(BenchCommand::Repair(plan)) => repair::measure(plan, &runtime, &mut report)?,
         Some(BenchCommand::Mirror(plan)) => mirror::measure(plan, &runtime, &mut report)?,
         Some(BenchCommand::Scale(plan)) => scale::measure(plan, &runtime, &mut report)?,
+        Some(BenchCommand::Links(plan)) => links::measure(plan, args.seconds, &mut report)?,
         Some(BenchCommand::Tenants(plan)) => {
             tenants::measure(plan, args.seconds, &runtime, &mut report)?
         }

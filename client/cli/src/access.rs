@@ -44,8 +44,8 @@ pub(crate) async fn connect(args: &GlobalOptions) -> Result<Client, VerbFailure>
     let client = Client::connect(config).await.map_err(|error| match error {
         ClientError::Unreachable { .. } | ClientError::Deadline { .. } => {
             let sentence = format!(
-                "cannot connect to the cluster at {}: {error}; check --registry, and start the \
-                 registry on its hosts: `systemctl start eggsshuckle@0`",
+                "cannot connect to the cluster at {}: {error}; check --registry and the network. \
+                 If the registry does not run on its hosts: `systemctl start eggsshuckle@0`",
                 args.registry
             );
             VerbFailure::new(ExitStatus::Unreachable, sentence)

@@ -26,7 +26,8 @@ pub struct ClientConfig {
     /// Memory for the content that all readers and writers together buffer, in bytes. Default: an
     /// eighth of the memory of the host or the cgroup, from 128 MiB to 4 GiB.
     ///
-    /// Each writer may use another 256 KiB. Below 128 MiB, one extent may exceed the limit.
+    /// Each writer may use another 256 KiB, and each call of `read_at` the bytes that it asks for.
+    /// Below 128 MiB, one extent may exceed the limit.
     pub memory_bytes: u64,
     /// Where writers keep unfinished extents when that memory is short. The files have no names.
     /// Default: `EGGS_SPOOL_DIR`, or else `/var/tmp`.

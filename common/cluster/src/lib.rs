@@ -61,5 +61,5 @@ pub use report::location::{
 pub use report::members::report_members;
 pub use report::schemes::{SchemeNews, report_schemes};
 pub use report::space::report_space;
-pub use report::stalls::report_stalls;
+pub use report::stalls::{ProbeExcuse, SLOW_WRITE, report_stalls};
 pub use routing::{NextAttempt, Replica, ReplicaOrder, RetryPause, after_call_error};

@@ -177,8 +177,11 @@ impl ReplicaHost {
         let watching = watch_store(self.directory.path.clone(), node.clone());
         tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
         let dir = self.directory.path.clone();
-        // The stores report errors by themselves.
-        let probe = move || drop(eggs_durable::probe_write(&dir));
+        // Each change waits for such a write, so it is too slow whatever the cause.
+        let probe = move || {
+            let _stores_report_errors = eggs_durable::probe_write(&dir, eggs_proto::PAGE_BYTES);
+            eggs_cluster::ProbeExcuse::None
+        };
         let probing = eggs_cluster::report_stalls(
             cluster(),
             eggs_proto::trouble::Trouble::MetadataDiskStalls,

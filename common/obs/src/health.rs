@@ -13,6 +13,12 @@ pub fn notify_started() {
     notify_systemd(NotifyState::Ready);
 }
 
+/// Asks systemd to wait so long from now for the end of the process, whatever its unit says.
+pub fn notify_stopping(within: std::time::Duration) {
+    let micros = u32::try_from(within.as_micros()).unwrap_or(u32::MAX);
+    notify_systemd(NotifyState::ExtendTimeoutUsec(micros));
+}
+
 fn notify_systemd(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!(%error, "cannot notify systemd");

@@ -20,7 +20,7 @@ mod traced_format;
 mod version;
 
 pub use command_line::parse_options;
-pub use health::{Health, notify_started};
+pub use health::{Health, notify_started, notify_stopping};
 pub use log::{LogFormatOption, LogOptions, start_log};
 pub use manual::generate_if_asked;
 pub use metrics::{

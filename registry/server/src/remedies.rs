@@ -95,10 +95,11 @@ impl ProcessManager {
                 self.command_for(&Remedy::StartProcess(*node), map)
             }
             (Remedy::LookAtHung(node), _) => self.command_for(&Remedy::ReadLog(*node), map),
-            (Remedy::CheckPath(node), _) => {
-                let host = host_of(*node, map).map_or("HOST".into(), |ip| ip.to_string());
+            (Remedy::CheckPath { from, to }, _) => {
+                let host = host_of(*to, map).map_or("HOST".into(), |ip| ip.to_string());
+                let from = from.map_or(String::new(), |ip| format!("ssh {ip} "));
                 format!(
-                    "ping -c 3 -M do -s 1472 {host}  # then check its power, cables, MTU and firewall"
+                    "{from}ping -c 3 -M do -s 1472 {host}  # then check power, cables, MTU and firewall"
                 )
             }
             (Remedy::CheckLink(node), _) => {

@@ -12,13 +12,13 @@ let shown = null;
 const PATH_FAULTS = { cut: "cut", loses_large_packets: "loses large packets", slow: "slow link" };
 const witnesses = ({ from, from_total }) => from.join(", ") + (from_total > from.length ? ` and ${from_total - from.length} more` : "");
 const showPaths = table(byId("path-list"), {
-  keyOf: (path) => `${path.to} ${path.fault}`,
+  keyOf: (path) => `${path.host} ${path.fault}`,
   empty: "",
   columns: [
-    ["To", "", (path) => path.to],
-    ["Address", "mono wide", (path) => path.host ?? "–"],
+    ["To host", "mono", (path) => path.host],
+    ["Processes", "wide", (path) => path.to.join(", ")],
     ["Fault", "", (path) => badge("warn", PATH_FAULTS[path.fault] ?? path.fault)],
-    ["Seen by", "", witnesses],
+    ["From", "mono", witnesses],
     ["Look at", "wide", (path) => (path.blames_host ? "this host" : "the path between the two")],
   ],
 });

@@ -10,9 +10,11 @@
 //! **Invariant:** nothing is left behind. The namespaces have no names, so the kernel removes them
 //! with their last process. They have no link to the outside.
 
+mod client_host;
 mod hub;
 mod rules;
 mod tools;
 
+pub use client_host::ClientHost;
 pub use hub::{NetworkHub, enter_hub};
 pub use rules::{PacketFault, PacketRule};

@@ -58,16 +58,20 @@ pub(super) async fn freeze_disk(context: &NemesisContext, random: &mut Random) -
         "METADATA_DISK_STALLS"
     };
     let interposer = context.interposer.as_ref().context("no faults of disks")?;
+    let (delay_us, state) = match random.below(3) {
+        0 => (300_000, "slow"),
+        _ => (i64::MAX, "frozen"),
+    };
     let set = |is_on: bool| {
         let faults = ProcessFaults {
-            delay_us: if is_on { i64::MAX } else { 0 },
+            delay_us: if is_on { delay_us } else { 0 },
             ..ProcessFaults::default()
         };
         interposer.set_faults(&victim, faults)
     };
     hold_until_named(
         context,
-        &format!("the disks of {victim} are frozen"),
+        &format!("the disks of {victim} are {state}"),
         (code, &victim),
         set,
     )
@@ -138,7 +142,7 @@ fn check_culprit(health: &serde_json::Value, code: &str, victim: &str) -> Result
         .and_then(|it| it["what"].as_str())
         .with_context(|| format!("no {code} in {health}"))?;
     let is_process = |word: &&str| word.parse::<eggs_proto::NodeId>().is_ok();
-    let first = what.split([' ', ',']).find(is_process);
+    let first = what.split([' ', ',', '(', ')']).find(is_process);
     ensure!(
         first == Some(victim),
         "{code} blames another process: {what}"

@@ -199,7 +199,7 @@ pub const NEMESES: [(&str, &str); 34] = [
     ),
     (
         "freeze",
-        "no write to the disks of a process ends, and health must name them",
+        "the disks of a process hang or are slow, and health must name them",
     ),
     (
         "ruin",

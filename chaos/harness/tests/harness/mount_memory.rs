@@ -4,13 +4,13 @@ use anyhow::{Context, Result, ensure};
 use eggs_client::{InodeId, Name};
 use eggs_harness::{ClusterOptions, ExtraMount, TestCluster};
 
-/// One thread fills 64 files in turn, so no writer can wait for another.
-const WRITERS: &str = "import os
+/// One thread fills 64 files in turn, so no writer can wait for another. Then all close at once.
+const WRITERS: &str = "import concurrent.futures, os
 files = [open(f'f{number}', 'wb', buffering=0) for number in range(64)]
 part = os.urandom(1 << 20)
 for _ in range(9):
     for file in files: file.write(part)
-for file in files: file.close()";
+list(concurrent.futures.ThreadPoolExecutor(64).map(lambda file: file.close(), files))";
 /// The limit, and what the process needs besides content.
 const RESIDENT_MIB_MAX: u64 = 128 + 96;
 

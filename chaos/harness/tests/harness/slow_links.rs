@@ -1,20 +1,21 @@
-//! A client with a full link moves each byte once, keeps all blocks, and blames no server. One
-//! with a cut path goes around it.
+//! A client with a full link moves each byte once, keeps all blocks, and blames no server. Clients
+//! and servers go around a path that is cut, or that loses large packets.
 
 use std::fs;
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use eggs_client::FollowLast;
 use eggs_harness::interpose::{Interposer, InterposerOptions};
-use eggs_harness::namespaces::{self, NetworkHub, PacketFault, PacketRule};
+use eggs_harness::namespaces::{self, ClientHost, NetworkHub, PacketFault, PacketRule};
 use eggs_harness::{ClusterOptions, SeededContent, TestCluster, eventually, until};
 use eggs_proto::registry::{GetHealth, HealthFinding};
 use eggs_proto::shard::{ShardQuery, Usage};
-use eggs_proto::{ClusterMap, ShardId};
+use eggs_proto::{BlockState, ClusterMap, ExtentBody, ShardId};
 use tokio::runtime::Runtime;
 
 const MIB: usize = 1 << 20;
+const LONG: Duration = Duration::from_secs(90);
 
 /// Runs a test beside a cluster whose servers have namespaces.
 fn with_hub(
@@ -36,37 +37,44 @@ fn with_hub(
     test(&cluster, interposer.hub().context("a hub")?, &runtime)
 }
 
-#[test]
-fn a_client_that_cannot_reach_one_server_reaches_all_shards() -> Result<()> {
+/// Drops the packets to `shard1` from each of `sources`, or else from clients, and checks the cluster.
+fn with_cut_to_shard1(sources: &[&str]) -> Result<()> {
     with_hub(
         &["--no-mount", "--failure-domains=5"],
         |cluster, hub, runtime| {
-            let client = runtime
-                .block_on(cluster.client())?
-                .with_timeout(Duration::from_secs(90));
+            let client = runtime.block_on(cluster.client())?.with_timeout(LONG);
             let leads = |map: &ClusterMap| {
-                map.groups
+                let led = map
+                    .groups
                     .iter()
-                    .any(|it| it.leader == "shard1".parse().ok())
+                    .filter(|it| it.leader == "shard1".parse().ok());
+                led.count() >= 64
             };
-            until("shard1 leads", Duration::from_secs(60), || {
+            until("shard1 leads", LONG, || {
                 runtime
                     .block_on(client.refresh_map())
                     .is_ok_and(|map| leads(&map))
             })?;
-            hub.impose(&[PacketRule {
-                from: None,
+            let rule = |from, matter| PacketRule {
+                from,
                 to: Some("shard1".into()),
-                matter: PacketFault::LostFromClients,
-            }])?;
+                matter,
+            };
+            let all = PacketFault::Lost { permille: 1000 };
+            hub.impose(&match sources {
+                [] => vec![rule(None, PacketFault::LostFromClients)],
+                some => Vec::from_iter(some.iter().map(|it| rule(Some((*it).into()), all))),
+            })?;
             let queries =
                 ShardId::all().map(|shard| client.shard_query::<Usage>(shard, ShardQuery::Usage));
             runtime.block_on(futures::future::try_join_all(queries))?;
-            eventually(Duration::from_secs(90), || {
+            // Some of these get a shard that `shard1` leads.
+            let paths = Vec::from_iter((0..32).map(|number| format!("/d{number}")));
+            cluster.operate(&format!("--timeout=90s mkdir {}", paths.join(" ")))?;
+            eventually(LONG, || {
                 let health = runtime.block_on(client.call_registry(GetHealth))?;
-                let names = |it: &HealthFinding| {
-                    it.code == "PATH_CUT" && it.what.contains("reaches shard1")
-                };
+                let names =
+                    |it: &HealthFinding| it.code == "PATH_CUT" && it.what.contains("shard1");
                 ensure!(health.findings.iter().any(names), "{health:?}");
                 Ok(())
             })?;
@@ -77,76 +85,105 @@ fn a_client_that_cannot_reach_one_server_reaches_all_shards() -> Result<()> {
 }
 
 #[test]
-fn a_full_link_carries_each_byte_once() -> Result<()> {
-    with_hub(&["--no-mount", "--meta-replicas=1"], |cluster, hub, _| {
-        copy_over_full_link(cluster, hub)
-    })
+fn a_client_that_cannot_reach_one_server_reaches_all_shards() -> Result<()> {
+    with_cut_to_shard1(&[])
 }
 
-fn copy_over_full_link(cluster: &TestCluster, hub: &NetworkHub) -> Result<()> {
-    let scratch = cluster.scratch()?;
-    // The host ends with its input.
-    let mut host = Command::new("unshare")
-        .args(["-n", "cat"])
-        .stdin(Stdio::piped())
-        .spawn()?;
-    let is_apart = || {
-        fs::read_link(format!("/proc/{}/ns/net", host.id())).ok()
-            != fs::read_link("/proc/self/ns/net").ok()
-    };
-    until(
-        "the host has its namespace",
-        Duration::from_secs(60),
-        is_apart,
-    )?;
-    hub.link("laptop", host.id().try_into()?, &[])?;
-    fs::create_dir(scratch.join("in"))?;
-    for seed in 0..4 {
-        let content = SeededContent {
-            seed,
-            bytes: 10 * MIB,
-        };
-        fs::write(scratch.join(format!("in/{seed}")), content.make())?;
+#[test]
+fn a_coordinator_that_cannot_reach_one_server_makes_directories() -> Result<()> {
+    with_cut_to_shard1(&["cdc0", "cdc1", "cdc2"])
+}
+
+#[test]
+fn a_new_client_behind_a_wrong_mtu_copies_files() -> Result<()> {
+    with_hub(
+        &["--no-mount", "--meta-replicas=1"],
+        |cluster, hub, runtime| {
+            let (host, name) = (ClientHost::start(hub)?, Some(ClientHost::NAME.to_owned()));
+            let rule = |from, to| PacketRule {
+                from,
+                to,
+                matter: PacketFault::LargeLost,
+            };
+            hub.impose(&[rule(name.clone(), None), rule(None, name)])?;
+            copy_both_ways(cluster, runtime, MIB, |arguments, _| {
+                host.run(|| cluster.cli(arguments)?.ok().map(drop))
+            })?;
+            ensure!(hub.lift()? > 0, "no packet was lost");
+            Ok(())
+        },
+    )
+}
+
+#[test]
+fn a_full_link_carries_each_byte_once() -> Result<()> {
+    with_hub(
+        &["--no-mount", "--meta-replicas=1"],
+        |cluster, hub, runtime| {
+            let host = ClientHost::start(hub)?;
+            hub.limit_rate(ClientHost::NAME, Some(20))?;
+            copy_both_ways(cluster, runtime, 10 * MIB, |arguments, needed| {
+                let before = hub.count_traffic(ClientHost::NAME)?;
+                let output = host.run(|| {
+                    Ok(cluster
+                        .program("eggscli")
+                        .args(arguments)
+                        .env("EGGS_LOG", "info")
+                        .output()?)
+                })?;
+                let log = String::from_utf8_lossy(&output.stderr);
+                ensure!(
+                    output.status.success() && !log.contains("block write"),
+                    "{log}"
+                );
+                let ratio = (hub.count_traffic(ClientHost::NAME)? - before) as f64 / needed as f64;
+                println!("{}: {ratio:.3} times the bytes needed", arguments[0]);
+                ensure!(
+                    (1.0..=1.15).contains(&ratio),
+                    "{ratio} times the bytes needed"
+                );
+                let health = &cluster.status()?["health"];
+                ensure!(health["severity"] == "ok", "{health}");
+                Ok(())
+            })
+        },
+    )
+}
+
+/// Puts four files of this size, checks that they have all their blocks, and gets them again.
+/// `copy` gets the arguments of `eggscli`, and the bytes that have to travel.
+fn copy_both_ways(
+    cluster: &TestCluster,
+    runtime: &Runtime,
+    bytes: usize,
+    copy: impl Fn(&[&str], usize) -> Result<()>,
+) -> Result<()> {
+    let scratch = cluster.scratch()?.display().to_string();
+    let (source, target) = (format!("{scratch}/in"), format!("{scratch}/out"));
+    let contents = [0, 1, 2, 3].map(|seed| (seed, SeededContent { seed, bytes }.make()));
+    fs::create_dir(&source)?;
+    for (name, content) in &contents {
+        fs::write(format!("{source}/{name}"), content)?;
     }
-    // With the default policy, a write takes 1.4 times the size of its file.
-    for (megabits, words, needed) in [
-        (30, "put -r in /in", 56 * MIB),
-        (20, "get -r /in out", 40 * MIB),
-    ] {
-        hub.limit_rate("laptop", Some(megabits))?;
-        let before = hub.count_traffic("laptop")?;
-        let eggscli = cluster.program("eggscli");
-        let output = Command::new("nsenter")
-            .args(["-n", "-t", &host.id().to_string()])
-            .arg(eggscli.get_program())
-            .args(words.split(' '))
-            .envs(
-                eggscli
-                    .get_envs()
-                    .filter_map(|(name, value)| Some((name, value?))),
-            )
-            .env("EGGS_LOG", "info")
-            .current_dir(&scratch)
-            .output()?;
-        let log = String::from_utf8_lossy(&output.stderr);
+    // With the default policy, a large file takes 1.4 times its size.
+    copy(&["put", "-r", &source, "/in"], 4 * bytes / 10 * 14)?;
+    runtime.block_on(async {
+        let client = cluster.client().await?;
+        for (name, _) in &contents {
+            let file = client.resolve(format!("/in/{name}"), FollowLast::Yes).await?;
+            for extent in client.extents(file.inode).await? {
+                let is_whole = matches!(&extent.body, ExtentBody::Blocks { blocks, .. } if blocks.iter().all(|it| it.state == BlockState::Stored));
+                ensure!(is_whole, "an extent lacks a block: {extent:?}");
+            }
+        }
+        Ok(())
+    })?;
+    copy(&["get", "-r", "/in", &target], 4 * bytes)?;
+    for (name, content) in &contents {
         ensure!(
-            output.status.success() && !log.contains("block write"),
-            "{words}: {log}"
+            fs::read(format!("{target}/{name}"))? == *content,
+            "file {name} differs"
         );
-        let ratio = (hub.count_traffic("laptop")? - before) as f64 / needed as f64;
-        println!("{words}: {ratio:.3} times the bytes needed");
-        ensure!(
-            (1.0..=1.15).contains(&ratio),
-            "{words}: {ratio} times the bytes needed"
-        );
-        let health = &cluster.status()?["health"];
-        ensure!(health["severity"] == "ok", "{words}: {health}");
     }
-    let same = Command::new("diff")
-        .args(["-r", "in", "out"])
-        .current_dir(&scratch)
-        .status()?;
-    ensure!(same.success(), "the copy differs");
-    host.wait()?;
     Ok(())
 }

@@ -51,7 +51,8 @@ impl LinkFlow {
         self.window.lock().stream_bytes(least)
     }
 
-    fn note_busy(&self, at: Instant) {
+    /// Notes progress that others have waited for.
+    pub(crate) fn note_busy(&self, at: Instant) {
         let mut busy_at = self.busy_at.lock();
         *busy_at = Some(at).max(*busy_at);
     }
@@ -190,7 +191,7 @@ impl Drop for LinkTransfer<'_> {
 
 impl Client {
     /// Waits for work that stores files. Returns `None` after `timeout`, but the time does not
-    /// count while the uploads of this client move and are limited by its link.
+    /// count while the uploads of this client move and are limited by its link or its memory.
     pub async fn timeout_unless_uploading<T>(
         &self,
         timeout: Duration,

@@ -89,10 +89,11 @@ impl UnsentTail {
         let Some((file, chunks)) = self.spool.clone() else {
             return Ok(());
         };
+        // On the many threads for blocking work, each arena of the allocator would keep an extent.
+        let empty = Vec::from_iter((0..chunks).map(|_| pool.empty_chunk(permit.clone())));
         let read = move || {
             let mut rope = ChunkRope::default();
-            for number in 0..chunks {
-                let mut chunk = pool.empty_chunk(permit.clone());
+            for (number, mut chunk) in empty.into_iter().enumerate() {
                 chunk.fill();
                 file.read_exact_at(chunk.bytes_mut(), (number * CHUNK_BYTES) as u64)?;
                 rope.push(chunk.freeze());

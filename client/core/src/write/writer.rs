@@ -363,6 +363,10 @@ impl FileWriter {
         let permit = client
             .timeout_unless_uploading(client.timeout() / 2, reserving)
             .await;
+        if permit.is_some() {
+            // The queue for memory has moved, so the writers behind this one go on waiting.
+            client.inner.uploads.note_busy(tokio::time::Instant::now());
+        }
         let loading = self
             .tail
             .load_chunks(client.inner.chunks.clone(), permit.map(Arc::new));

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use eggs_proto::credential::CertificateSubject;
 use eggs_proto::trouble::{
     PathFault, REPORTED_TROUBLES_MAX, ReportTroubles, TROUBLE_REPORT_MS, Trouble,
 };
@@ -93,20 +94,21 @@ impl ClusterPaths {
 }
 
 impl PathObserver for ClusterPaths {
-    /// Replicas get no relay, because Raft elects a leader that reaches them. Blocks need none,
+    /// Servers use relays, too: the CDC must reach the leader of each shard. Blocks need none,
     /// because parity replaces them, and the registry forwards requests by itself.
     fn relays_for(&self, address: SocketAddr) -> Vec<SocketAddr> {
         const RELAYED: [ProcessRole; 2] = [ProcessRole::Shard, ProcessRole::Cdc];
         let Some((cluster, node)) = self.locate(address) else {
             return Vec::new();
         };
-        let own = cluster.rpc().credentials().subject().process_role();
-        if !RELAYED.contains(&node.role()) || own.is_some_and(|role| role != ProcessRole::Gc) {
+        if !RELAYED.contains(&node.role()) {
             return Vec::new();
         }
-        let map = cluster.map();
-        let peers =
-            (map.nodes.iter()).filter(|it| it.node.role() == node.role() && it.node != node);
+        let (map, own) = (cluster.map(), cluster.rpc().credentials().subject());
+        let is_third = |other| other != node && *own != CertificateSubject::Process(other);
+        let peers = map
+            .current_nodes()
+            .filter(|it| it.node.role() == node.role() && is_third(it.node));
         let mut relays: Vec<SocketAddr> = peers.filter_map(|it| it.address.parse().ok()).collect();
         // Each client prefers another relay, and keeps it from round to round.
         let first = (cluster.state.client as usize).checked_rem(relays.len());

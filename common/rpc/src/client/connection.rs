@@ -156,6 +156,13 @@ impl ClientConnection {
         self.pending.is_silent_for(self.silence) && !hears_bytes()
     }
 
+    /// Returns true if the server's host has acknowledged nothing of an earlier request for too long.
+    pub(super) fn is_stuck(&self) -> bool {
+        let waits =
+            |it: TcpCounters| it.unacknowledged > 0 && it.since_acknowledgement >= self.silence;
+        self.pending.is_silent_for(self.silence) && self.counters().is_some_and(waits)
+    }
+
     /// Sends a request and waits for its reply. The time until its deadline begins anew with each
     /// progress.
     pub(super) async fn call(

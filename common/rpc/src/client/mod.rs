@@ -169,8 +169,7 @@ impl Client {
     ) -> Result<DetachedConnection, RpcError> {
         let (config, address) = (&self.pool.config, target.address);
         let route = self.pool.with_server(address, |it| it.route.clone());
-        let opened = config.open_session(address, route.current()).await;
-        let session = opened.inspect_err(|error| route.note_failure(error))?;
+        let (_, session) = route.open_session().await?;
         target.check_server(&session.peer.claims.subject, kind)?;
         session
             .detach()
@@ -254,8 +253,10 @@ impl Client {
                     false => it.small_requests.clone(),
                 });
             let connection = match pooled.get_open() {
-                Some(connection) => connection,
-                None => {
+                Some(connection) if !request.is_large() || !connection.is_stuck() => connection,
+                stuck => {
+                    // Writers give up a late block before its call times out.
+                    stuck.inspect(|connection| pooled.retire_silent(connection));
                     let connecting = connect_before(&pooled, address, request.deadline);
                     fallible_step(|| format!("connect to {address}"), connecting).await?
                 }

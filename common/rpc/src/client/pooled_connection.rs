@@ -136,9 +136,7 @@ impl PooledConnection {
         let ServerRoute {
             config, address, ..
         } = &*self.route;
-        let route = self.route.current();
-        let opened = config.open_session(*address, route).await;
-        let session = opened.inspect_err(|error| self.route.note_failure(error))?;
+        let (route, session) = self.route.open_session().await?;
         ClientConnection::start(*address, route, session, &config.limits)
             .map_err(|error| config.explain_failure(*address, error.into()))
     }

@@ -24,13 +24,15 @@ use super::ConnectionConfig;
 use super::connection::{CallRequest, ClientConnection};
 use super::tcp_counters::TcpCounters;
 use crate::RpcError;
-use crate::handshake::HandshakeError;
+use crate::handshake::{HandshakeError, TlsSession};
 use crate::socket::{self, PacketSize};
 
 /// A probe has this many bytes in each direction. They fill the packets of links with jumbo frames.
 pub(crate) const ECHO_BYTES: usize = 16 << 10;
 /// How long each step of a probe may make no progress.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// If a handshake takes longer, a second one with small packets begins beside it.
+const HANDSHAKE_LEAD: Duration = Duration::from_millis(600);
 /// Pause between two rounds of probes.
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
 /// The task ends after so many rounds without a call.
@@ -47,7 +49,8 @@ pub(super) enum Route {
 }
 
 impl Route {
-    pub(super) const USUAL: Self = Self::Direct(PacketSize::Full);
+    const USUAL: Self = Self::Direct(PacketSize::Full);
+    const SMALL: Self = Self::Direct(PacketSize::Small);
 }
 
 /// Knows the cluster behind the addresses of a [`Client`](super::Client). No method may block.
@@ -101,8 +104,32 @@ impl ServerRoute {
         *self.current.lock()
     }
 
+    /// Connects to the server, and returns the route that the session has taken.
+    ///
+    /// A short command cannot wait for a round of probes. So small packets race against a handshake
+    /// that stalls, as IPv4 does against IPv6 in RFC 8305.
+    pub(super) async fn open_session(self: &Arc<Self>) -> Result<(Route, TlsSession), RpcError> {
+        let route = self.current();
+        let may_race = route == Route::USUAL && self.config.observer.get().is_some();
+        let racing = async {
+            sleep(HANDSHAKE_LEAD).await;
+            Box::pin(self.config.open_session(self.address, Route::SMALL)).await
+        };
+        tokio::select! {
+            biased;
+            opened = self.config.open_session(self.address, route) => {
+                Ok((route, opened.inspect_err(|error| self.note_failure(error))?))
+            }
+            Ok(session) = racing, if may_race => {
+                self.take_route(Route::SMALL, None);
+                self.explore_soon();
+                Ok((Route::SMALL, session))
+            }
+        }
+    }
+
     /// Learns that an attempt to connect has failed.
-    pub(super) fn note_failure(self: &Arc<Self>, error: &RpcError) {
+    fn note_failure(self: &Arc<Self>, error: &RpcError) {
         // A refusal mostly means that the process has ended. But a firewall may send it, too.
         if let RpcError::Connect { source, .. } = error
             && (classify_error(source) == ProbeResult::Silent || !self.relays().is_empty())
@@ -127,7 +154,7 @@ impl ServerRoute {
     async fn probe_routes(&self) -> Option<(Route, Option<PathFault>)> {
         let probe = |route| self.config.probe_server(self.address, route, ECHO_BYTES);
         let works = async |route| matches!(probe(route).await, ProbeResult::Answers(_));
-        let (direct, small) = (probe(Route::USUAL).await, Route::Direct(PacketSize::Small));
+        let (direct, small) = (probe(Route::USUAL).await, Route::SMALL);
         let fault = match direct {
             ProbeResult::Answers(_) | ProbeResult::Rejects => return None,
             ProbeResult::Hangs => {

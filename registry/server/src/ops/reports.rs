@@ -15,7 +15,7 @@ use eggs_proto::registry::{
 };
 use eggs_proto::replicas::TROUBLES_MAX;
 use eggs_proto::snapshot::SNAPSHOT_HOLDS_MAX;
-use eggs_proto::trouble::{REPORTED_TROUBLES_MAX, ReportTroubles, Witness};
+use eggs_proto::trouble::{REPORTED_TROUBLES_MAX, ReportTroubles, Trouble, Witness};
 use eggs_proto::{CallError, CallResult, InvalidArgument, Refusal};
 use eggs_registry_state::{
     ClusterActivity, GROUPS_MAX, RegistryCommand, is_news, read_jobs, read_members, replica_report,
@@ -226,13 +226,20 @@ impl Operation for ReportTroubles {
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
         check_length(&self.0, REPORTED_TROUBLES_MAX)?;
-        let witness = match cx.peer.subject() {
-            CertificateSubject::Process(node) => Witness::Process(*node),
-            _client => Witness::Client(cx.peer.address.ip().to_canonical()),
-        };
-        cx.replica
-            .troubles
-            .store_report(witness, &self.0, Instant::now());
+        for trouble in self.0 {
+            let witness = match (cx.peer.subject(), trouble) {
+                // A collector uses paths as a client, and the map does not know its host.
+                (CertificateSubject::Process(node), Trouble::Path { .. }) if node.role() == Gc => {
+                    None
+                }
+                (CertificateSubject::Process(node), _) => Some(Witness::Process(*node)),
+                _client => None,
+            };
+            let witness = witness.unwrap_or(Witness::Client(cx.peer.address.ip().to_canonical()));
+            cx.replica
+                .troubles
+                .store_report(witness, &[trouble], Instant::now());
+        }
         Ok(())
     }
 }

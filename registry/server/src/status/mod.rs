@@ -88,10 +88,10 @@ const PATHS_MAX: usize = 20;
 
 #[derive(Debug, Serialize)]
 pub(crate) struct PathJson {
-    to: String,
-    host: Option<std::net::IpAddr>,
+    to: Vec<String>,
+    host: std::net::IpAddr,
     fault: eggs_proto::trouble::PathFault,
-    from: Vec<String>,
+    from: Vec<std::net::IpAddr>,
     from_total: usize,
     /// Whether the fault lies at the host, and not on a single path to it.
     blames_host: bool,
@@ -100,12 +100,17 @@ pub(crate) struct PathJson {
 impl From<eggs_registry_state::FailingPaths> for PathJson {
     fn from(paths: eggs_registry_state::FailingPaths) -> Self {
         Self {
-            to: paths.to.to_string(),
+            blames_host: paths.blames_host(),
+            to: paths
+                .to
+                .iter()
+                .take(PATHS_MAX)
+                .map(ToString::to_string)
+                .collect(),
             host: paths.host,
             fault: paths.fault,
             from_total: paths.from.len(),
             from: paths.from.into_iter().take(PATHS_MAX).collect(),
-            blames_host: paths.blames_host,
         }
     }
 }

@@ -12,6 +12,7 @@ mod disks;
 mod groups;
 mod jobs;
 mod left_out;
+mod paths;
 mod processes;
 mod rebuilding;
 mod remedy;
@@ -22,9 +23,10 @@ mod words;
 
 pub use groups::{GroupCondition, registry_without_quorum};
 pub use jobs::JobLag;
+pub use paths::{FailingPaths, failing_paths};
 pub use remedy::Remedy;
 pub use replicas::replica_troubles;
-pub use troubles::{FailingPaths, correct_remedies, failing_paths};
+pub use troubles::correct_remedies;
 
 pub(crate) type HealthFinding = eggs_proto::registry::HealthFinding<Remedy>;
 

@@ -13,8 +13,11 @@ pub enum Remedy {
     ReadLog(NodeId),
     /// This process runs, but does not answer.
     LookAtHung(NodeId),
-    /// Test the network up to the host of this process.
-    CheckPath(NodeId),
+    /// Test the network up to the host of this process, if possible from the host of a witness.
+    CheckPath {
+        from: Option<std::net::IpAddr>,
+        to: NodeId,
+    },
     /// Look at the network interface of this process.
     CheckLink(NodeId),
     /// Look at what the kernel says about the disks of this process.

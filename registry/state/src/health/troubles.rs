@@ -1,116 +1,17 @@
 //! Checks what processes and clients report: failing paths, disks that stall, repair that waits.
 //!
-//! **Invariant:** one witness blames a path, and only several blame a host. The report of a client
-//! changes no remedy.
+//! **Invariant:** the report of a client changes no remedy of another finding.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::collections::BTreeSet;
 
 use eggs_proto::registry::Severity;
 use eggs_proto::trouble::{PathFault, RepairWait, Trouble, Witness};
-use eggs_proto::{DiskState, NodeId, ProcessRole};
+use eggs_proto::{DiskState, ProcessRole};
 
+use super::paths::{failing_paths, show_paths};
 use super::words::{show_count, show_list};
 use super::{HealthFinding, Remedy};
 use crate::ClusterView;
-
-/// The paths to one process that fail in one way.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FailingPaths {
-    pub to: NodeId,
-    /// The host of that process.
-    pub host: Option<IpAddr>,
-    pub fault: PathFault,
-    /// The processes, and the hosts of clients, that have reported it.
-    pub from: Vec<String>,
-    /// Witnesses on several hosts agree, so the fault lies at or near the host of the process.
-    pub blames_host: bool,
-    witness_hosts: BTreeSet<Option<IpAddr>>,
-}
-
-impl std::fmt::Display for FailingPaths {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (to, host) = (
-            self.to,
-            self.host.map_or(String::new(), |it| format!(" at {it}")),
-        );
-        match (self.fault, self.blames_host) {
-            (PathFault::Slow, _) => write!(f, "{to}{host}"),
-            (_, true) => write!(
-                f,
-                "{to}{host} from several hosts ({})",
-                show_list(&self.from)
-            ),
-            (_, false) => write!(f, "{to}{host} only from {}", show_list(&self.from)),
-        }
-    }
-}
-
-/// Groups the reports about paths. It leaves out suspicions, and processes that nothing needs.
-pub fn failing_paths(view: &ClusterView) -> Vec<FailingPaths> {
-    let host_of = |node| {
-        Some(
-            view.map
-                .node(node)?
-                .address
-                .parse::<SocketAddr>()
-                .ok()?
-                .ip(),
-        )
-    };
-    if view.troubles.is_empty() {
-        return Vec::new();
-    }
-    let disks = view
-        .map
-        .disks
-        .iter()
-        .filter(|it| it.state != DiskState::Decommissioned);
-    let others = view
-        .map
-        .current_nodes()
-        .map(|it| it.node)
-        .filter(|it| it.role() != ProcessRole::Blocks);
-    let needed = BTreeSet::from_iter(disks.map(|it| it.node).chain(others));
-    let mut witnesses: BTreeMap<_, Vec<Witness>> = BTreeMap::new();
-    for (witness, trouble) in &view.troubles {
-        let Trouble::Path { to, fault } = *trouble else {
-            continue;
-        };
-        let is_registry =
-            matches!(witness, Witness::Process(it) if it.role() == ProcessRole::Registry);
-        let counts = match fault {
-            PathFault::Cut | PathFault::LosesLargePackets => true,
-            PathFault::Slow => is_registry,
-            PathFault::Hangs | PathFault::Unheard => false,
-        };
-        if counts && needed.contains(&to) {
-            witnesses.entry((fault, to)).or_default().push(*witness);
-        }
-    }
-    let describe = |((fault, to), from): ((PathFault, NodeId), Vec<Witness>)| {
-        let (names, hosts): (Vec<_>, BTreeSet<_>) = (from.into_iter())
-            .map(|witness| match witness {
-                Witness::Process(node) => (node.to_string(), host_of(node)),
-                Witness::Client(host) => (format!("a client at {host}"), Some(host)),
-            })
-            .unzip();
-        FailingPaths {
-            to,
-            host: host_of(to),
-            fault,
-            from: names,
-            blames_host: hosts.len() > 1 || fault == PathFault::Slow,
-            witness_hosts: hosts,
-        }
-    };
-    let mut all = Vec::from_iter(witnesses.into_iter().map(describe));
-    // A host with a bad link finds fault with all others. That says nothing about them.
-    let blamed = BTreeSet::from_iter(all.iter().filter(|it| it.blames_host).map(|it| it.host));
-    all.retain(|it| blamed.contains(&it.host) || !it.witness_hosts.is_subset(&blamed));
-    all.sort_by_key(|it| std::cmp::Reverse(it.from.len()));
-    all
-}
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let paths = failing_paths(view);
@@ -125,30 +26,25 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         });
     };
     if let all @ [first, ..] = &of(PathFault::Cut)[..] {
-        let what = format!("no connection reaches {}", show_list(all));
-        let affects = "the path is cut, or that host is off; clients go through other servers, and \
-                       their new files may get less redundancy";
-        add("PATH_CUT", what, affects, Remedy::CheckPath(first.to));
+        let what = format!("no connection reaches {}", show_paths(all));
+        let affects = "the path is cut, or that host is off; requests for metadata go through other \
+                       servers, and new files may get less redundancy";
+        add("PATH_CUT", what, affects, first.remedy());
     }
     if let all @ [first, ..] = &of(PathFault::LosesLargePackets)[..] {
-        let what = format!("only small packets reach {}", show_list(all));
+        let what = format!("only small packets reach {}", show_paths(all));
         let affects = "a link on the way has a smaller MTU than its ends; connections there use \
-                       small packets, and new ones stall for some seconds";
-        add(
-            "PATH_LOSES_LARGE_PACKETS",
-            what,
-            affects,
-            Remedy::CheckPath(first.to),
-        );
+                       small packets, and take longer to open";
+        add("PATH_LOSES_LARGE_PACKETS", what, affects, first.remedy());
     }
     if let all @ [first, ..] = &of(PathFault::Slow)[..] {
         let what = format!(
             "the link is many times slower than those of others: {}",
-            show_list(all)
+            show_paths(all)
         );
         let affects = "clients avoid its disks if they can; otherwise they wait, or their new \
                        files get less redundancy";
-        add("LINK_SLOW", what, affects, Remedy::CheckLink(first.to));
+        add("LINK_SLOW", what, affects, first.remedy());
     }
     let (mut disks, mut metadata, mut waits) = (Vec::new(), Vec::new(), BTreeSet::new());
     for (witness, trouble) in &view.troubles {
@@ -176,7 +72,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     if let Some(&first) = owners.first() {
         let number = show_count(names.len(), "disk", "disks");
         let what = format!(
-            "small writes take seconds or hang on {number}: {}",
+            "synced writes are slow or hang on {number}: {}",
             show_list(&names)
         );
         add(
@@ -188,7 +84,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     }
     if let Some(first) = metadata.first() {
         let what = format!(
-            "small writes take seconds or hang on the disk of {}",
+            "synced writes are slow or hang on the disk of {}",
             show_list(&metadata)
         );
         let affects = "changes wait in each group whose majority needs such a replica";
@@ -262,11 +158,17 @@ pub fn correct_remedies(findings: &mut [HealthFinding], troubles: &[(Witness, Tr
         let (note, remedy) = match fault.filter(|it| *it != PathFault::Slow).max() {
             Some(PathFault::Cut) => (
                 "does not answer at all: its host is off, or cut off",
-                Remedy::CheckPath(silent),
+                Remedy::CheckPath {
+                    from: None,
+                    to: silent,
+                },
             ),
             Some(PathFault::LosesLargePackets) => (
                 "runs, but large packets get lost",
-                Remedy::CheckPath(silent),
+                Remedy::CheckPath {
+                    from: None,
+                    to: silent,
+                },
             ),
             Some(PathFault::Hangs) => ("runs, but does not answer", Remedy::LookAtHung(silent)),
             Some(PathFault::Unheard) => ("runs and answers", Remedy::ReadLog(silent)),
@@ -276,7 +178,7 @@ pub fn correct_remedies(findings: &mut [HealthFinding], troubles: &[(Witness, Tr
         // A host that is lost for good looks like one that is cut off.
         if matches!(
             (&finding.remedy, &remedy),
-            (Remedy::RestoreQuorum(_), Remedy::CheckPath(_))
+            (Remedy::RestoreQuorum(_), Remedy::CheckPath { .. })
         ) {
             finding.affects += "; if the hosts are lost for good, see `eggscli meta recover`";
         }

@@ -130,7 +130,7 @@ const CODES: &[Described] = &[
     Described {
         code: "DISK_STALLS",
         severity: "degraded",
-        meaning: "For 15 seconds, each small synced write to a disk has taken more than a second, or one has not ended.",
+        meaning: "For 20 seconds, each synced test write to a disk has taken more than 250 ms, or one has not ended. A disk with other work may take up to a second.",
         effect: "Clients move their blocks to other disks. A disk that hangs also becomes `DISK_MISSING`.",
         action: "Read the kernel log of its host. If the disk is failing, [drain it](disks.md).",
     },
@@ -235,7 +235,7 @@ const CODES: &[Described] = &[
     Described {
         code: "METADATA_DISK_STALLS",
         severity: "degraded",
-        meaning: "As `DISK_STALLS`, for the disk of a process with metadata.",
+        meaning: "As `DISK_STALLS`, for the disk of a process with metadata. The limit is always 250 ms.",
         effect: "Changes wait in each group whose majority needs this replica.",
         action: "Read the kernel log of its host, and look for other programs that keep this disk busy.",
     },
@@ -264,14 +264,14 @@ const CODES: &[Described] = &[
         code: "PATH_CUT",
         severity: "degraded",
         meaning: "A client or a process gets no connection to a server, and nothing says that the server has ended. Its host may also be off.",
-        effect: "Clients reach metadata through other servers. Their new files may get less redundancy.",
+        effect: "Requests for metadata go through other servers. New files may get less redundancy.",
         action: "The finding names both ends. If several hosts agree, look at the host of the server, and otherwise at the [path between the two](network.md#when-a-path-fails).",
     },
     Described {
         code: "PATH_LOSES_LARGE_PACKETS",
         severity: "degraded",
         meaning: "Small packets reach a server, but large ones get lost. A link on the way has a smaller MTU than its ends.",
-        effect: "Connections on that path use small packets. New clients stall for some seconds first.",
+        effect: "Connections on that path use small packets. Each new client loses a second before it finds that out.",
         action: "Give all interfaces, switches and tunnels on the [path](network.md#when-a-path-fails) the same MTU.",
     },
     Described {

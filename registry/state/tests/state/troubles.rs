@@ -34,11 +34,11 @@ fn one_client_blames_a_path_and_two_blame_a_host() {
     view.troubles = vec![(client(1), path(PathFault::Cut))];
     let what = &check_health(&view).findings[0].what;
     assert!(
-        what.contains("blocks3") && what.ends_with("only from a client at 192.0.2.1"),
+        what.contains("blocks3") && what.ends_with("from 192.0.2.1"),
         "{what}"
     );
     view.troubles.push((client(2), path(PathFault::Cut)));
-    assert!(failing_paths(&view)[0].blames_host);
+    assert!(failing_paths(&view)[0].blames_host());
     for disk in view.map.disks.iter_mut().filter(|it| it.node == blocks(3)) {
         disk.state = eggs_proto::DiskState::Decommissioned;
     }
@@ -56,7 +56,14 @@ fn a_silent_process_is_started_only_if_nothing_says_that_it_runs() {
     registry.seconds(30, &heartbeats);
     for (witness, fault, expected) in [
         (client(1), PathFault::Cut, Remedy::StartProcess(blocks(3))),
-        (LEADER, PathFault::Cut, Remedy::CheckPath(blocks(3))),
+        (
+            LEADER,
+            PathFault::Cut,
+            Remedy::CheckPath {
+                from: None,
+                to: blocks(3),
+            },
+        ),
         (LEADER, PathFault::Hangs, Remedy::LookAtHung(blocks(3))),
         (LEADER, PathFault::Unheard, Remedy::ReadLog(blocks(3))),
     ] {
@@ -82,5 +89,41 @@ fn a_process_reports_only_its_own_disks_and_work() {
         view.troubles = vec![(Witness::Process(node), trouble)];
         let findings = check_health(&view).findings;
         assert_eq!(findings.first().map(|it| it.code.as_str()), expected);
+    }
+}
+
+#[test]
+fn health_names_the_host_that_all_failing_paths_share() {
+    let mut view = Registry::healthy().0.view();
+    for info in &mut view.map.nodes {
+        info.address = format!("10.0.0.{}:7000", info.node.index());
+    }
+    let shard = |index| NodeId::new(ProcessRole::Shard, index);
+    let cut = |to| Trouble::Path {
+        to,
+        fault: PathFault::Cut,
+    };
+    let between = |from, to| (Witness::Process(from), cut(to));
+    for (troubles, expected) in [
+        (
+            vec![
+                between(shard(0), shard(1)),
+                between(shard(2), shard(1)),
+                between(shard(2), blocks(1)),
+                between(shard(1), shard(0)),
+                between(blocks(1), shard(0)),
+            ],
+            "10.0.0.1 (shard1, blocks1) from 10.0.0.0, 10.0.0.2; the fault is near 10.0.0.1",
+        ),
+        (
+            vec![(client(1), cut(shard(0))), (client(1), cut(shard(1)))],
+            "10.0.0.0 (shard0) from 192.0.2.1; 10.0.0.1 (shard1) from 192.0.2.1; the fault is near 192.0.2.1",
+        ),
+    ] {
+        view.troubles = troubles;
+        assert_eq!(
+            check_health(&view).findings[0].what,
+            format!("no connection reaches {expected}")
+        );
     }
 }
