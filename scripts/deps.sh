@@ -155,6 +155,7 @@ for part in "$@"; do
         need busybox busybox-static
         need xz xz-utils
         need nft nftables
+        need ip iproute2
         need getfattr attr
         need python3 python3
         need /usr/include/libelf.h libelf-dev

@@ -12,7 +12,7 @@
 
 #include "cluster/cluster.h"
 
-#define ATTEMPT_MS 5000 /* for the answer of one replica */
+#define ATTEMPT_MS 5000 /* without progress, for the answer of one replica */
 #define TIMEOUT_MS 30000 /* for the answer of any */
 #define HEAD_BYTES_MAX (48 + EGGS_NAME_BYTES_MAX)
 
@@ -69,7 +69,7 @@ static int ask_node(struct quest *quest, const struct eggs_map *map,
 		outcome->elsewhere = false;
 		return PTR_ERR(*call);
 	}
-	err = eggs_call_wait(*call, ATTEMPT_MS);
+	err = eggs_call_wait(*call);
 	if (!err) {
 		eggs_reader_init(r, (*call)->answer, (*call)->answer_len);
 		err = eggs_get_result(r, outcome);

@@ -7,7 +7,7 @@
 
 #include "cluster/cluster.h"
 
-#define MAP_MS 3000 /* for the answer of one registry process */
+#define MAP_MS 3000 /* without progress, for the answer of one registry process */
 /* The first connection of a host may wait while the kernel loads its ciphers. */
 #define FIRST_MAP_ATTEMPTS 5
 #define SUSPICION_MS 10000
@@ -169,7 +169,7 @@ static struct eggs_map *fetch_map(struct eggs_cluster *cluster,
 	call = eggs_call_start(&cluster->transport, registry, &message, MAP_MS);
 	if (IS_ERR(call))
 		return ERR_CAST(call);
-	err = eggs_call_wait(call, MAP_MS);
+	err = eggs_call_wait(call);
 	if (!err) {
 		eggs_reader_init(&r, call->answer, call->answer_len);
 		map = read_map(cluster, &r);

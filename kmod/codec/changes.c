@@ -505,6 +505,8 @@ int eggs_get_written(struct eggs_reader *r, u8 *proof)
 			return -ENOSPC;
 		case wire_block_refusal_is_overloaded:
 			return -EBUSY;
+		case wire_block_refusal_is_expired:
+			return -EKEYEXPIRED;
 		default:
 			return -EIO;
 		}

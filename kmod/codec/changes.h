@@ -258,7 +258,7 @@ int eggs_get_quotas_reply(struct eggs_reader *r, struct eggs_quotas *quotas);
 /* Of the coordinator. */
 int eggs_get_moved_reply(struct eggs_reader *r);
 int eggs_get_made_reply(struct eggs_reader *r, u64 *dir);
-/* Of a disk. */
+/* Of a disk. -EKEYEXPIRED if the capability has expired. */
 int eggs_get_written(struct eggs_reader *r, u8 *proof);
 
 #endif

@@ -11,6 +11,7 @@
 #include "net/transport.h"
 
 #define START_MS 60000
+#define REPORTS_MAX 32
 
 static_assert(sizeof(struct eggs_order) == 40);
 
@@ -25,6 +26,8 @@ struct eggs_helper {
 	struct list_head unread; /* waiters: at most one for each worker */
 	struct list_head unanswered;
 	u32 orders;
+	struct eggs_target silent[REPORTS_MAX]; /* unread reports */
+	unsigned int reports;
 	bool is_over; /* the file is closed, or the mount has ended */
 };
 
@@ -88,16 +91,22 @@ static int release_device(struct inode *inode, struct file *file)
 static bool take_order(struct eggs_helper *helper, struct eggs_order *order)
 {
 	struct waiter *waiter;
+	bool is_taken = true;
 
 	mutex_lock(&helper->lock);
 	waiter = list_first_entry_or_null(&helper->unread, struct waiter, list);
-	if (waiter) {
+	if (helper->reports) {
+		*order = (struct eggs_order){ .target = helper->silent[--helper->reports],
+					      .result = -ETIMEDOUT };
+	} else if (waiter) {
 		*order = (struct eggs_order){ .target = waiter->call->target,
 					      .number = waiter->number };
 		list_move_tail(&waiter->list, &helper->unanswered);
+	} else {
+		is_taken = false;
 	}
 	mutex_unlock(&helper->lock);
-	return waiter;
+	return is_taken;
 }
 
 static ssize_t read_order(struct file *file, char __user *to, size_t len, loff_t *pos)
@@ -112,6 +121,7 @@ static ssize_t read_order(struct file *file, char __user *to, size_t len, loff_t
 		if (READ_ONCE(helper->is_over))
 			return 0;
 		if (wait_event_interruptible(helper->readers, !list_empty(&helper->unread) ||
+								      READ_ONCE(helper->reports) ||
 								      READ_ONCE(helper->is_over)))
 			return -ERESTARTSYS;
 	}
@@ -241,7 +251,18 @@ void eggs_helper_detach(struct eggs_transport *transport)
 		end_helper(transport->helper);
 }
 
-struct socket *eggs_helper_connect(struct eggs_call *call, unsigned long deadline)
+void eggs_helper_report_silence(struct eggs_transport *transport, const struct eggs_target *target)
+{
+	struct eggs_helper *helper = transport->helper;
+
+	mutex_lock(&helper->lock);
+	if (helper->reports < REPORTS_MAX)
+		helper->silent[helper->reports++] = *target;
+	mutex_unlock(&helper->lock);
+	wake_up(&helper->readers);
+}
+
+struct socket *eggs_helper_connect(struct eggs_call *call, unsigned int timeout_ms)
 {
 	struct waiter waiter = { .call = call, .socket = ERR_PTR(-ETIMEDOUT) };
 	struct eggs_helper *helper = call->transport->helper;
@@ -256,7 +277,9 @@ struct socket *eggs_helper_connect(struct eggs_call *call, unsigned long deadlin
 	list_add_tail(&waiter.list, &helper->unread);
 	mutex_unlock(&helper->lock);
 	wake_up(&helper->readers);
-	wait_for_completion_timeout(&call->connected, max_t(long, deadline - jiffies, 0));
+	while (!wait_for_completion_timeout(&call->connected, msecs_to_jiffies(EGGS_LOOK_MS)))
+		if (eggs_flow_is_silent(&call->transport->flow, &call->transfer, timeout_ms))
+			break;
 	mutex_lock(&helper->lock);
 	list_del(&waiter.list);
 	mutex_unlock(&helper->lock);

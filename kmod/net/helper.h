@@ -5,6 +5,9 @@
  * The helper reads orders from /dev/eggsfs. For each, it connects, does the TLS handshake, gives
  * the keys to the kernel, and writes the order back with the socket. It reads the end of the file
  * when the mount has ended.
+ *
+ * An order that already has the result -ETIMEDOUT is a report: a connection to its target has
+ * fallen silent. The helper then looks for another route (ADR 125), and does not answer.
  */
 #ifndef EGGSFS_HELPER_H
 #define EGGSFS_HELPER_H
@@ -39,7 +42,12 @@ void eggs_helper_unregister(void);
 int eggs_helper_attach(struct eggs_transport *transport, unsigned int descriptor);
 /* Tells the helper to end. No call may be running. */
 void eggs_helper_detach(struct eggs_transport *transport);
-/* A new socket for the call, to be ended with sockfd_put. -ENOTCONN if the helper is gone. */
-struct socket *eggs_helper_connect(struct eggs_call *call, unsigned long deadline);
+/*
+ * A new socket for the call, to be ended with sockfd_put. -ENOTCONN if the helper is gone, and
+ * -ETIMEDOUT once the call is silent for @timeout_ms.
+ */
+struct socket *eggs_helper_connect(struct eggs_call *call, unsigned int timeout_ms);
+/* Does not wait. If the helper has many reports to read, this one is dropped. */
+void eggs_helper_report_silence(struct eggs_transport *transport, const struct eggs_target *target);
 
 #endif

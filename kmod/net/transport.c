@@ -20,9 +20,9 @@
 #include "net/trace.h"
 
 #define IDLE_MAX 1024
-#define WORKERS_MAX 128
+/* Small calls find workers even if both windows are full. */
+#define WORKERS_MAX (EGGS_DIRECTIONS * EGGS_SHARES_MAX + 128)
 #define CONNECT_MS 3000
-#define PROGRESS_MS 250 /* between two looks at a block that is being sent */
 /*
  * A key of AES-GCM is good for 2^24 records (RFC 8446, 5.5). The module does not update keys: it
  * ends a connection long before.
@@ -47,48 +47,28 @@ static void close_connection(struct eggs_connection *connection)
 	kfree(connection);
 }
 
-/* The socket waits no longer than until @deadline. */
-static int limit_wait(struct socket *socket, unsigned long deadline)
+static int send_message(struct eggs_connection *connection, struct msghdr *message)
 {
-	long left = deadline - jiffies;
+	while (msg_data_left(message)) {
+		int sent = sock_sendmsg(connection->socket, message);
 
-	if (left <= 0)
-		return -ETIMEDOUT;
-	socket->sk->sk_rcvtimeo = left;
-	socket->sk->sk_sndtimeo = left;
-	return 0;
-}
-
-/* Bytes of a block have moved, so the call gets its whole time again. */
-static void note_progress(struct eggs_call *call)
-{
-	WRITE_ONCE(call->deadline, jiffies + call->timeout);
-}
-
-static int send_payload(struct eggs_connection *connection, struct eggs_call *call)
-{
-	const struct eggs_payload *payload = call->payload;
-	struct msghdr message = { .msg_flags = MSG_NOSIGNAL };
-	int sent;
-
-	iov_iter_bvec(&message.msg_iter, WRITE, payload->pages, payload->count,
-		      (size_t)payload->count * EGGS_PAGE_BYTES);
-	while (msg_data_left(&message)) {
-		if (time_after_eq(jiffies, call->deadline))
-			return -ETIMEDOUT;
-		/* A write tells its progress only when it returns. */
-		connection->socket->sk->sk_sndtimeo = msecs_to_jiffies(PROGRESS_MS);
-		sent = sock_sendmsg(connection->socket, &message);
-		if (sent > 0)
-			note_progress(call);
-		else if (sent != -EAGAIN)
+		if (sent <= 0)
 			return sent ?: -ECONNRESET;
 	}
 	return 0;
 }
 
+static int send_payload(struct eggs_connection *connection, const struct eggs_payload *payload)
+{
+	struct msghdr message = { .msg_flags = MSG_NOSIGNAL };
+
+	iov_iter_bvec(&message.msg_iter, WRITE, payload->pages, payload->count,
+		      (size_t)payload->count * EGGS_PAGE_BYTES);
+	return send_message(connection, &message);
+}
+
 static int send_frame(struct eggs_connection *connection, const struct eggs_header *header,
-		      const void *body, unsigned long deadline)
+		      const void *body)
 {
 	u8 head[EGGS_HEADER_BYTES];
 	struct kvec parts[2] = {
@@ -96,60 +76,41 @@ static int send_frame(struct eggs_connection *connection, const struct eggs_head
 		{ .iov_base = (void *)body, .iov_len = header->body_bytes },
 	};
 	struct msghdr message = { .msg_flags = MSG_NOSIGNAL };
-	size_t len = sizeof(head) + header->body_bytes;
-	int err;
 
 	eggs_header_encode(header, head);
-	err = limit_wait(connection->socket, deadline);
-	if (err)
-		return err;
-	err = kernel_sendmsg(connection->socket, &message, parts, 2, len);
-	if (err < 0)
-		return err;
-	return err == len ? 0 : -ETIMEDOUT;
+	iov_iter_kvec(&message.msg_iter, WRITE, parts, 2, sizeof(head) + header->body_bytes);
+	return send_message(connection, &message);
 }
 
 /*
- * Fills @message. If it is the payload of a call, @moving is that call, and NULL otherwise.
- *
  * The kernel's TLS fails with -EIO at a record that is no data, such as close_notify or KeyUpdate.
  * The call then takes another connection.
  */
-static int receive(struct eggs_connection *connection, struct msghdr *message,
-		   unsigned long deadline, struct eggs_call *moving)
+static int receive(struct eggs_connection *connection, struct msghdr *message)
 {
 	while (msg_data_left(message)) {
-		int got = limit_wait(connection->socket, moving ? moving->deadline : deadline);
+		int got = sock_recvmsg(connection->socket, message, MSG_WAITALL);
 
-		if (!got)
-			got = sock_recvmsg(connection->socket, message, moving ? 0 : MSG_WAITALL);
-		if (got > 0 && moving)
-			note_progress(moving);
-		if (got == 0)
-			return -ECONNRESET;
-		if (got == -EAGAIN)
-			return -ETIMEDOUT;
-		if (got < 0)
-			return got;
+		if (got <= 0)
+			return got ?: -ECONNRESET;
 	}
 	return 0;
 }
 
-static int receive_bytes(struct eggs_connection *connection, void *to, size_t len,
-			 unsigned long deadline)
+static int receive_bytes(struct eggs_connection *connection, void *to, size_t len)
 {
 	struct kvec part = { .iov_base = to, .iov_len = len };
 	struct msghdr message = {};
 
 	iov_iter_kvec(&message.msg_iter, READ, &part, 1, len);
-	return receive(connection, &message, deadline, NULL);
+	return receive(connection, &message);
 }
 
 static int receive_header(struct eggs_connection *connection, u16 kind, u64 request,
-			  struct eggs_header *header, unsigned long deadline)
+			  struct eggs_header *header)
 {
 	u8 head[EGGS_HEADER_BYTES];
-	int err = receive_bytes(connection, head, sizeof(head), deadline);
+	int err = receive_bytes(connection, head, sizeof(head));
 
 	if (!err)
 		err = eggs_header_decode(head, header);
@@ -174,6 +135,8 @@ static struct eggs_connection *new_connection(struct eggs_transport *transport,
 	connection->expires = jiffies + msecs_to_jiffies(CONNECTION_AGE_MS_MAX);
 	atomic64_inc(&transport->counters.connections);
 	socket->sk->sk_allocation = GFP_NOFS;
+	socket->sk->sk_rcvtimeo = MAX_SCHEDULE_TIMEOUT;
+	socket->sk->sk_sndtimeo = MAX_SCHEDULE_TIMEOUT;
 	tcp_sock_set_nodelay(socket->sk);
 	sock_no_linger(socket->sk); /* a call that was given up sends nothing more */
 	return connection;
@@ -181,14 +144,15 @@ static struct eggs_connection *new_connection(struct eggs_transport *transport,
 
 static struct eggs_connection *open_connection(struct eggs_call *call)
 {
-	unsigned long until = jiffies + msecs_to_jiffies(CONNECT_MS);
 	struct socket *socket;
+	unsigned long late_at;
 
-	if (READ_ONCE(call->given_up))
-		return ERR_PTR(-ECANCELED);
-	if (time_after(until, call->deadline))
-		until = call->deadline;
-	socket = eggs_helper_connect(call, until);
+	/* The helper gives up after about CONNECT_MS, because it does not know of a full link. */
+	do {
+		late_at = jiffies + msecs_to_jiffies(CONNECT_MS / 2);
+		socket = eggs_helper_connect(call, CONNECT_MS);
+	} while (socket == ERR_PTR(-ECONNREFUSED) && time_after(jiffies, late_at) &&
+		 !eggs_flow_is_silent(&call->transport->flow, &call->transfer, CONNECT_MS));
 	if (IS_ERR(socket))
 		return ERR_CAST(socket);
 	return new_connection(call->transport, &call->target, socket);
@@ -228,6 +192,19 @@ static void keep(struct eggs_transport *transport, struct eggs_connection *conne
 		close_connection(oldest);
 }
 
+/*
+ * A connection has fallen silent. If its path is the cause, each idle one would cost another
+ * time-out, while a new one can take another route.
+ */
+static void doubt_path(struct eggs_transport *transport, const struct eggs_target *target)
+{
+	struct eggs_connection *connection;
+
+	while ((connection = take_idle(transport, target)))
+		close_connection(connection);
+	eggs_helper_report_silence(transport, target);
+}
+
 void eggs_transport_keep(struct eggs_transport *transport, const struct eggs_target *target,
 			 struct socket *socket)
 {
@@ -248,11 +225,14 @@ static int attach(struct eggs_call *call, struct eggs_connection *connection)
 	else
 		call->connection = connection;
 	mutex_unlock(&call->lock);
+	if (!err)
+		eggs_flow_follow(&call->transport->flow, &call->transfer, connection->socket->sk);
 	return err;
 }
 
 static void detach(struct eggs_call *call)
 {
+	eggs_flow_follow(&call->transport->flow, &call->transfer, NULL);
 	mutex_lock(&call->lock);
 	call->connection = NULL;
 	mutex_unlock(&call->lock);
@@ -277,7 +257,7 @@ static int exchange(struct eggs_call *call, struct eggs_connection *connection)
 		.has_origin = true,
 		.kind = call->target.kind,
 		.request = ++connection->requests,
-		.deadline_ms = jiffies_to_msecs(max_t(long, call->deadline - jiffies, 1)),
+		.deadline_ms = call->timeout_ms,
 		.body_bytes = call->question_len,
 		.payload_bytes = call->payload ? call->payload->count * EGGS_PAGE_BYTES : 0,
 	};
@@ -285,12 +265,11 @@ static int exchange(struct eggs_call *call, struct eggs_connection *connection)
 	u32 payload = call->page_count * EGGS_PAGE_BYTES;
 	int err;
 
-	err = send_frame(connection, &header, call->question, call->deadline);
+	err = send_frame(connection, &header, call->question);
 	if (!err && call->payload)
-		err = send_payload(connection, call);
+		err = send_payload(connection, call->payload);
 	if (!err)
-		err = receive_header(connection, call->target.kind, connection->requests, &header,
-				     call->deadline);
+		err = receive_header(connection, call->target.kind, connection->requests, &header);
 	if (err)
 		return err;
 	if ((header.payload_bytes && header.payload_bytes != payload) ||
@@ -300,12 +279,12 @@ static int exchange(struct eggs_call *call, struct eggs_connection *connection)
 	if (!call->answer)
 		return -ENOMEM;
 	call->answer_len = header.body_bytes;
-	err = receive_bytes(connection, call->answer, call->answer_len, call->deadline);
+	err = receive_bytes(connection, call->answer, call->answer_len);
 	if (err || !header.payload_bytes)
 		return err;
 	iov_iter_bvec(&message.msg_iter, READ, call->pages, call->page_count, payload);
 	mutex_lock(&call->receiving);
-	err = READ_ONCE(call->given_up) ? -ECANCELED : receive(connection, &message, 0, call);
+	err = READ_ONCE(call->given_up) ? -ECANCELED : receive(connection, &message);
 	mutex_unlock(&call->receiving);
 	call->has_pages = !err;
 	return err;
@@ -358,7 +337,7 @@ static void count(const struct eggs_call *call)
 
 static void run_call(struct work_struct *work)
 {
-	struct eggs_call *call = container_of(work, struct eggs_call, work);
+	struct eggs_call *call = container_of(work, struct eggs_call, transfer.work);
 	unsigned int flags = memalloc_nofs_save();
 	struct eggs_connection *connection;
 	int err = -ECONNRESET;
@@ -379,13 +358,14 @@ static void run_call(struct work_struct *work)
 		call->answer = NULL;
 		err = carry(call, connection);
 	}
-	if (err && err != -ETIMEDOUT) {
+	if (err && err != -ETIMEDOUT && !READ_ONCE(call->given_up)) {
 		kvfree(call->answer);
 		call->answer = NULL;
 		connection = open_connection(call);
 		err = IS_ERR(connection) ? PTR_ERR(connection) : carry(call, connection);
 	}
 	call->error = err;
+	eggs_flow_finish(&call->transport->flow, &call->transfer, err);
 	count(call);
 	memalloc_nofs_restore(flags);
 	complete_all(&call->done);
@@ -496,12 +476,11 @@ struct eggs_call *eggs_call_start(struct eggs_transport *transport,
 	mutex_init(&call->receiving);
 	init_completion(&call->connected);
 	init_completion(&call->done);
-	INIT_WORK(&call->work, run_call);
+	INIT_WORK(&call->transfer.work, run_call);
 	call->transport = transport;
 	call->address = *address;
 	call->target = target_of(address, message);
-	call->timeout = msecs_to_jiffies(timeout_ms);
-	call->deadline = jiffies + call->timeout;
+	call->timeout_ms = timeout_ms;
 	call->began = ktime_get();
 	call->question_len = len;
 	text = put_origin(call->question);
@@ -519,41 +498,46 @@ struct eggs_call *eggs_call_start(struct eggs_transport *transport,
 		}
 	}
 	kref_get(&call->ref); /* the worker's */
-	queue_work(transport->workers, &call->work);
+	eggs_flow_submit(&transport->flow, &call->transfer,
+			 call->payload ? EGGS_UPLOAD : EGGS_DOWNLOAD,
+			 (call->payload ? call->payload->count : call->page_count) * EGGS_PAGE_BYTES,
+			 message->rank ?: jiffies);
 	return call;
 }
 
-int eggs_call_wait(struct eggs_call *call, unsigned int timeout_ms)
+int eggs_call_poll(struct eggs_call *call, unsigned int wait_ms, unsigned int spare_ms)
 {
-	long left = wait_for_completion_killable_timeout(&call->done, msecs_to_jiffies(timeout_ms));
+	struct eggs_flow *flow = &call->transport->flow;
+	long left = wait_for_completion_killable_timeout(&call->done, msecs_to_jiffies(wait_ms));
 
-	if (left < 0)
-		return -EINTR;
-	return left ? call->error : -ETIMEDOUT;
+	if (left)
+		return left < 0 ? -EINTR : call->error;
+	eggs_flow_look(flow);
+	if (eggs_flow_is_silent(flow, &call->transfer, spare_ms ?: call->timeout_ms)) {
+		/* The helper knows of its own handshakes. */
+		if (READ_ONCE(call->connection))
+			doubt_path(call->transport, &call->target);
+		return -ETIMEDOUT;
+	}
+	return spare_ms && eggs_flow_is_slow(flow, &call->transfer) ? -ETIMEDOUT : -EINPROGRESS;
 }
 
-int eggs_call_wait_while_moving(struct eggs_call *call)
+int eggs_call_wait(struct eggs_call *call)
 {
-	long left = READ_ONCE(call->deadline) - jiffies;
 	int err;
 
 	do {
-		err = eggs_call_wait(call, left > 0 ? jiffies_to_msecs(left) : 0);
-		left = READ_ONCE(call->deadline) - jiffies;
-	} while (err == -ETIMEDOUT && left > 0 && !completion_done(&call->done));
-	return err == -ETIMEDOUT && completion_done(&call->done) ? call->error : err;
-}
-
-bool eggs_call_moved_within(const struct eggs_call *call, unsigned int ms)
-{
-	unsigned long moved = READ_ONCE(call->deadline) - call->timeout;
-
-	return time_before(jiffies, moved + msecs_to_jiffies(ms));
+		err = eggs_call_poll(call, EGGS_LOOK_MS, 0);
+	} while (err == -EINPROGRESS);
+	return err;
 }
 
 void eggs_call_end(struct eggs_call *call)
 {
-	if (!completion_done(&call->done)) {
+	if (eggs_call_is_waiting(call) &&
+	    eggs_flow_withdraw(&call->transport->flow, &call->transfer)) {
+		kref_put(&call->ref, free_call); /* the worker's */
+	} else if (!completion_done(&call->done)) {
 		mutex_lock(&call->lock);
 		WRITE_ONCE(call->given_up, true);
 		if (call->connection)
@@ -572,7 +556,12 @@ int eggs_transport_init(struct eggs_transport *transport, struct net *net, unsig
 	spin_lock_init(&transport->lock);
 	INIT_LIST_HEAD(&transport->idle);
 	transport->net = net;
-	transport->workers = alloc_workqueue("eggsfs", WQ_UNBOUND | WQ_MEM_RECLAIM, WORKERS_MAX);
+	/*
+	 * No WQ_MEM_RECLAIM: if a new worker takes a few milliseconds, the rescuer takes all queued
+	 * calls, and carries one after the other. Without workers, calls time out.
+	 */
+	transport->workers = alloc_workqueue("eggsfs", WQ_UNBOUND, WORKERS_MAX);
+	eggs_flow_init(&transport->flow, transport->workers);
 	return transport->workers ? eggs_helper_attach(transport, helper) : -ENOMEM;
 }
 

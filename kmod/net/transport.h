@@ -5,6 +5,7 @@
  * A worker carries each call, one at a time on a connection; connections are kept for the next
  * call. The caller waits for the worker, can be killed while it does, and leaves no trace then: the
  * worker's connection is shut down, and the worker writes to no page of the caller afterwards.
+ * A worker never times out. The caller ends a call that is late: see flow_control.h.
  */
 #ifndef EGGSFS_TRANSPORT_H
 #define EGGSFS_TRANSPORT_H
@@ -18,6 +19,7 @@
 #include <linux/workqueue.h>
 
 #include "codec/wire.h"
+#include "net/flow_control.h"
 #include "net/helper.h"
 
 /* Longest question: two names and some numbers. */
@@ -44,6 +46,7 @@ struct eggs_transport {
 	struct net *net;
 	struct eggs_helper *helper;
 	struct workqueue_struct *workers;
+	struct eggs_flow flow;
 	spinlock_t lock; /* guards the idle connections */
 	struct list_head idle;
 	unsigned int idle_count;
@@ -73,11 +76,12 @@ struct eggs_message {
 	u32 pages; /* that the answer has, unless it is a refusal */
 	/* Where to receive them. The call allocates those that are NULL, or all without @targets. */
 	struct page **targets;
+	unsigned long rank; /* since when its work waits for the link, in jiffies; 0 for now */
 };
 
 struct eggs_call {
 	struct kref ref;
-	struct work_struct work;
+	struct eggs_transfer transfer;
 	struct completion connected; /* the helper has answered, or the caller has given up */
 	struct completion done;
 	struct eggs_transport *transport;
@@ -89,8 +93,7 @@ struct eggs_call {
 
 	struct sockaddr_storage address;
 	struct eggs_target target;
-	unsigned long timeout; /* in jiffies */
-	unsigned long deadline; /* @timeout after the last progress of its block */
+	unsigned int timeout_ms; /* without progress */
 	ktime_t began;
 
 	/* Valid once the call is done. */
@@ -133,12 +136,19 @@ static inline struct eggs_message eggs_message_of(u16 kind, const struct eggs_qu
 struct eggs_call *eggs_call_start(struct eggs_transport *transport,
 				  const struct sockaddr_storage *address,
 				  const struct eggs_message *message, unsigned int timeout_ms);
-/* Waits until it is answered, or for some time: 0, or a negative errno. */
-int eggs_call_wait(struct eggs_call *call, unsigned int timeout_ms);
-/* The same, until its time-out has passed without progress. */
-int eggs_call_wait_while_moving(struct eggs_call *call);
-/* Whether it began, or bytes of its block moved, in the last @ms. */
-bool eggs_call_moved_within(const struct eggs_call *call, unsigned int ms);
+/* Waits until it is answered, or silent for its time-out: 0, or a negative errno. */
+int eggs_call_wait(struct eggs_call *call);
+/*
+ * The same, but returns -EINPROGRESS after @wait_ms, at most EGGS_LOOK_MS. If another server can do
+ * the work, pass @spare_ms: the call then also times out if it is silent for so long, or slow.
+ */
+int eggs_call_poll(struct eggs_call *call, unsigned int wait_ms, unsigned int spare_ms);
+/* Whether it still waits for room on the link. */
+static inline bool eggs_call_is_waiting(const struct eggs_call *call)
+{
+	return READ_ONCE(call->transfer.is_waiting);
+}
+
 /* Ends it, whether it is answered or not. The targets do not change afterwards. */
 void eggs_call_end(struct eggs_call *call);
 

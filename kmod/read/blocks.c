@@ -18,7 +18,7 @@
 
 /*
  * A late block costs less than what waits for it: others are asked soon. Only before giving up
- * there is more time.
+ * there is more time, and a slow block is good enough. Both times count without progress.
  */
 #define USUAL_MS 1000
 #define TRY_ALL_MS 4000
@@ -208,7 +208,9 @@ static int finish(struct part *part, u8 index, struct piece *piece)
 		return 0;
 	if (!piece->call)
 		return -EIO;
-	err = eggs_call_wait_while_moving(piece->call);
+	do {
+		err = eggs_call_poll(piece->call, EGGS_LOOK_MS, part->tries_all ? 0 : USUAL_MS);
+	} while (err == -EINPROGRESS);
 	if (!err) {
 		err = compare_sums(block, piece);
 		if (err)
@@ -433,7 +435,7 @@ static void report_block(const struct part *part, u64 file, const struct eggs_bl
 	call = eggs_call_start(&part->cluster->transport, &node->address, &message, REPORT_MS);
 	if (IS_ERR(call))
 		return;
-	eggs_call_wait(call, REPORT_MS);
+	eggs_call_wait(call);
 	eggs_call_end(call);
 }
 

@@ -26,6 +26,16 @@ static void put_draft(struct eggsfs_draft *draft)
 	kref_put(&draft->ref, free_draft);
 }
 
+/*
+ * On a slow link, a writer keeps the lock for minutes, and extends the deadline itself. Linux would
+ * report a plain wait as a hung task. A worker gets no signals.
+ */
+static void lock_in_worker(struct eggsfs_draft *draft)
+{
+	while (mutex_lock_killable(&draft->lock))
+		;
+}
+
 static void keep_alive(struct work_struct *work)
 {
 	struct eggsfs_draft *draft =
@@ -34,7 +44,7 @@ static void keep_alive(struct work_struct *work)
 	struct eggs_transient transient;
 	bool is_over;
 
-	mutex_lock(&draft->lock);
+	lock_in_worker(draft);
 	is_over = draft->is_over;
 	transient = draft->content.transient;
 	mutex_unlock(&draft->lock);
@@ -46,7 +56,7 @@ static void keep_alive(struct work_struct *work)
 	}
 	if (change)
 		eggs_change_end(change);
-	mutex_lock(&draft->lock);
+	lock_in_worker(draft);
 	is_over = draft->is_over;
 	if (!is_over)
 		queue_delayed_work(draft->fs->later, &draft->keep_alive,

@@ -3,10 +3,10 @@
  * Stores the bytes of an extent in blocks: lays them out as the policies say, adds parity, writes
  * all blocks at once, and certifies them with the proofs of their disks.
  *
- * A block whose disk fails, or takes much longer than the others, goes to another failure
- * domain. Without one, the extent does without the block, and the servers make it again later; at
- * least one more than are needed to read have to be there. For those, the writer waits until their
- * disks can be reached again: they may be restarting.
+ * A block whose disk fails, or is much slower than the others, goes to another disk: of a free
+ * failure domain, or of its own. Without one, the extent does without the block, and the servers
+ * make it again later; at least one more than are needed to read have to be there. For those, the
+ * writer waits until their disks can be reached again: they may be restarting.
  */
 #include <linux/highmem.h>
 #include <linux/slab.h>
@@ -15,21 +15,25 @@
 #include "codec/erasure.h"
 #include "write/write.h"
 
-/*
- * For all blocks of an extent, besides a quarter of a second for each MiB that is sent. If nearly
- * all are late, it is not for their disks, but for the way to them.
- */
+/* Without progress. If nearly all blocks are late, the cause is not their disks, but the path. */
 #define TIMEOUT_MS 30000
-/* Once enough blocks are stored, the others get as much time again, and at least this. */
+/* Once enough blocks are stored, others may be silent as long as those took, or this long. */
 #define LEAD_MS 2000
+/*
+ * A block gets a new capability if it has not set out in this time, a third of CAPABILITY_MS. That
+ * also extends the deadline of the transient file.
+ */
+#define RENEW_MS 100000
 #define TRIES_MAX 6
 #define RESEND_MS 100
 
 /* One block of the extent on its way. */
 struct shipment {
 	struct eggs_placed placed;
+	unsigned long renew_at; /* in jiffies */
 	struct eggs_payload *payload;
 	struct eggs_call *call;
+	bool was_sent; /* before this call */
 	unsigned int tries;
 	enum { TO_SEND, SENT, STORED, GIVEN_UP } state;
 };
@@ -42,7 +46,9 @@ struct store {
 	struct shipment shipments[EGGS_CELLS_MAX];
 	struct eggs_proofs proofs;
 	struct eggs_disks exclude;
-	unsigned long waits_until; /* for disks that no other one can replace */
+	unsigned long began; /* older extents get the link first */
+	unsigned int lead_ms;
+	unsigned long moved; /* the last progress, in jiffies */
 	unsigned int aborted; /* that count of the cluster, when the writing began */
 	bool is_full; /* a disk or the cluster has no room */
 };
@@ -181,6 +187,7 @@ static int take_place(struct store *store, const struct eggs_placed *placed)
 	    placed->size != (u64)shipment->payload->count * EGGS_PAGE_BYTES)
 		return -EPROTO;
 	shipment->placed = *placed;
+	shipment->renew_at = jiffies + msecs_to_jiffies(RENEW_MS);
 	return 0;
 }
 
@@ -220,9 +227,10 @@ static int place_all(struct store *store, const struct eggs_disks *exclude, bool
 
 /*
  * Asks for another place. Without one, the block is given up. If the extent needs it, it keeps its
- * place, and the result is -EAGAIN.
+ * place, and the result is -EAGAIN. The block leaves its disk for certain only if @exclude is not
+ * empty.
  */
-static int move_block(struct store *store, u8 index)
+static int place_again(struct store *store, u8 index, const struct eggs_disks *exclude)
 {
 	struct eggs_change *change = eggs_change_new(0);
 	struct eggs_placed placed;
@@ -231,8 +239,7 @@ static int move_block(struct store *store, u8 index)
 
 	if (!change)
 		return -ENOMEM;
-	eggs_put_replace_block(&change->w, store->transient, store->extent.offset, index,
-			       &store->exclude);
+	eggs_put_replace_block(&change->w, store->transient, store->extent.offset, index, exclude);
 	err = eggs_change_shard(store->cluster, store->transient->file, change);
 	if (err && change->refusal == wire_refusal_is_no_space)
 		err = -EAGAIN;
@@ -261,33 +268,58 @@ static void exclude(struct store *store, u64 disk_id)
 		list->disks[list->count++] = disk_id;
 }
 
-static unsigned int timeout_ms(const struct store *store)
+static void start_call(struct store *store, struct shipment *shipment)
 {
-	return TIMEOUT_MS + block_pages(&store->extent) * store->blocks / 256 * 250;
-}
-
-static void send(struct store *store, const struct eggs_map *map, struct shipment *shipment)
-{
+	struct eggs_map *map = eggs_map_get(store->cluster);
 	struct eggs_question question;
 	const struct eggs_map_node *node;
 	struct eggs_message message;
 	struct eggs_call *call;
 	bool is_good;
 
-	shipment->state = SENT;
-	shipment->call = NULL;
 	node = eggs_find_disk(store->cluster, map, shipment->placed.disk_id, &is_good);
-	if (!node)
-		return;
-	eggs_question_init(&question);
-	eggs_put_write(&question.w, &shipment->placed);
-	message = eggs_message_of(EGGS_KIND_BLOCK, &question);
-	message.process = node->node;
-	message.payload = shipment->payload;
-	call = eggs_call_start(&store->cluster->transport, &node->address, &message,
-			       timeout_ms(store));
-	if (!IS_ERR(call))
-		shipment->call = call;
+	if (node) {
+		eggs_question_init(&question);
+		eggs_put_write(&question.w, &shipment->placed);
+		message = eggs_message_of(EGGS_KIND_BLOCK, &question);
+		message.process = node->node;
+		message.payload = shipment->payload;
+		message.rank = store->began;
+		call = eggs_call_start(&store->cluster->transport, &node->address, &message,
+				       TIMEOUT_MS);
+		if (!IS_ERR(call))
+			shipment->call = call;
+	}
+	eggs_map_put(map);
+}
+
+static void end_call(struct shipment *shipment)
+{
+	if (shipment->call)
+		eggs_call_end(shipment->call);
+	shipment->call = NULL;
+}
+
+/* Sends a block with a capability that lasts for its way. Replaces a call that still waits. */
+static int send(struct store *store, u8 index)
+{
+	static const struct eggs_disks nothing;
+	struct shipment *shipment = &store->shipments[index];
+	int err;
+
+	end_call(shipment);
+	shipment->state = TO_SEND;
+	if (time_after(jiffies, shipment->renew_at)) {
+		shipment->renew_at = jiffies + msecs_to_jiffies(RENEW_MS);
+		err = place_again(store, index, &nothing);
+		if (err && err != -EAGAIN)
+			return err;
+	}
+	if (shipment->state == TO_SEND) {
+		shipment->state = SENT;
+		start_call(store, shipment);
+	}
+	return 0;
 }
 
 static int read_proof(struct store *store, u8 index)
@@ -297,28 +329,6 @@ static int read_proof(struct store *store, u8 index)
 
 	eggs_reader_init(&r, call->answer, call->answer_len);
 	return eggs_get_written(&r, store->proofs.tags[index]);
-}
-
-/* Looks for the answer about a block, and waits a moment for it: -EAGAIN if there is none yet. */
-static int await(struct store *store, u8 index, unsigned int wait_ms)
-{
-	struct shipment *shipment = &store->shipments[index];
-	int err;
-
-	if (!shipment->call)
-		return -EIO;
-	err = eggs_call_wait(shipment->call, wait_ms);
-	if (err == -ETIMEDOUT && !completion_done(&shipment->call->done))
-		return -EAGAIN;
-	if (!err)
-		err = read_proof(store, index);
-	eggs_call_end(shipment->call);
-	shipment->call = NULL;
-	if (!err) {
-		shipment->state = STORED;
-		store->proofs.has[index] = true;
-	}
-	return err;
 }
 
 static unsigned int needed(const struct store *store)
@@ -335,6 +345,38 @@ static unsigned int stored(const struct store *store)
 	return count;
 }
 
+/* Waits a moment for the answer about a block: -EINPROGRESS if there is none yet. */
+static int await(struct store *store, u8 index, unsigned int wait_ms)
+{
+	struct shipment *shipment = &store->shipments[index];
+	bool is_ahead = stored(store) >= needed(store);
+	struct eggs_call *call = shipment->call;
+	unsigned long moved;
+	int err;
+
+	if (!call)
+		return -EIO;
+	err = eggs_call_poll(call, wait_ms, is_ahead ? store->lead_ms : 0);
+	if (err == -EINPROGRESS || err == -EINTR)
+		return err;
+	if (!err)
+		err = read_proof(store, index);
+	/* Bytes that were sent again in vain are no progress of the extent. */
+	moved = err ? READ_ONCE(call->transfer.moved) : jiffies;
+	if ((!err || !shipment->was_sent) && time_after(moved, store->moved))
+		store->moved = moved;
+	if (!err) {
+		shipment->state = STORED;
+		store->proofs.has[index] = true;
+	}
+	if (!err && !is_ahead)
+		store->lead_ms = clamp_t(unsigned int, jiffies_to_msecs(moved - call->transfer.began),
+					 store->lead_ms, TIMEOUT_MS);
+	shipment->was_sent = true;
+	end_call(shipment);
+	return err;
+}
+
 /* A block was not stored where it was sent. */
 static int retry(struct store *store, u8 index, int why)
 {
@@ -347,11 +389,17 @@ static int retry(struct store *store, u8 index, int why)
 		schedule_timeout_killable(msecs_to_jiffies(RESEND_MS));
 		return 0; /* to the same disk again: only its queue was full */
 	}
+	if (why == -EKEYEXPIRED && time_after(jiffies, shipment->renew_at) &&
+	    shipment->tries < TRIES_MAX)
+		return 0; /* with a new capability: the link was too slow, not the disk */
+	if (why == -ETIMEDOUT)
+		atomic64_inc(&store->cluster->transport.counters.late_blocks);
 	store->is_full |= why == -ENOSPC;
 	eggs_suspect_disk(store->cluster, shipment->placed.disk_id);
 	exclude(store, shipment->placed.disk_id);
-	err = shipment->tries < TRIES_MAX ? move_block(store, index) : -EIO;
-	if (err == -EAGAIN && why != -ENOSPC && time_before(jiffies, store->waits_until) &&
+	err = shipment->tries < TRIES_MAX ? place_again(store, index, &store->exclude) : -EIO;
+	if (err == -EAGAIN && why != -ENOSPC &&
+	    time_before(jiffies, store->moved + msecs_to_jiffies(TIMEOUT_MS)) &&
 	    READ_ONCE(store->cluster->aborted) == store->aborted) {
 		shipment->tries--;
 		schedule_timeout_killable(msecs_to_jiffies(RESEND_MS));
@@ -365,63 +413,52 @@ static int retry(struct store *store, u8 index, int why)
 	return err;
 }
 
-/*
- * Waits for all blocks, but not for a few that take much longer than the others. Until enough are
- * stored, the time does not count while bytes move.
- */
+/* Waits until each block that was sent is stored, has failed, or is late. */
 static int await_all(struct store *store, int *results)
 {
-	unsigned long began = jiffies;
-	unsigned long end = began + msecs_to_jiffies(timeout_ms(store));
-	bool is_ahead = false;
 	unsigned int i, pending;
+	int err = 0;
 
 	do {
 		pending = 0;
-		for (i = 0; i < store->blocks; i++) {
-			if (store->shipments[i].state != SENT || results[i] != -EAGAIN)
+		for (i = 0; i < store->blocks && !err; i++) {
+			struct shipment *shipment = &store->shipments[i];
+
+			if (shipment->state != SENT || results[i] != -EINPROGRESS)
 				continue;
 			results[i] = await(store, i, pending ? 0 : 10);
 			if (results[i] == -EINTR)
 				return -EINTR;
-			pending += results[i] == -EAGAIN;
-			if (results[i] == -EAGAIN && !is_ahead &&
-			    eggs_call_moved_within(store->shipments[i].call, LEAD_MS))
-				end = jiffies + msecs_to_jiffies(timeout_ms(store));
+			if (results[i] != -EINPROGRESS)
+				continue;
+			pending++;
+			if (eggs_call_is_waiting(shipment->call) &&
+			    time_after(jiffies, shipment->renew_at))
+				err = send(store, i);
 		}
-		if (!is_ahead && stored(store) >= needed(store)) {
-			is_ahead = true;
-			end = min(end, jiffies + max(jiffies - began, msecs_to_jiffies(LEAD_MS)));
-		}
-	} while (pending && time_before(jiffies, end));
-	return 0;
+	} while (pending && !err);
+	return err;
 }
 
 /* Sends what is to be sent. Returns whether something has to be sent again. */
 static int send_all(struct store *store, bool *again)
 {
-	struct eggs_map *map = eggs_map_get(store->cluster);
-	int results[EGGS_CELLS_MAX], err;
+	int results[EGGS_CELLS_MAX], err = 0;
 	unsigned int i;
 
 	*again = false;
-	for (i = 0; i < store->blocks; i++) {
-		results[i] = -EAGAIN;
-		if (store->shipments[i].state == TO_SEND)
-			send(store, map, &store->shipments[i]);
-	}
-	eggs_map_put(map);
-	err = await_all(store, results);
 	for (i = 0; i < store->blocks && !err; i++) {
-		struct shipment *shipment = &store->shipments[i];
-
-		if (shipment->state != SENT)
+		results[i] = -EINPROGRESS;
+		if (store->shipments[i].state == TO_SEND)
+			err = send(store, i);
+	}
+	if (!err)
+		err = await_all(store, results);
+	for (i = 0; i < store->blocks && !err; i++) {
+		if (store->shipments[i].state != SENT)
 			continue;
-		if (shipment->call)
-			eggs_call_end(shipment->call);
-		shipment->call = NULL;
 		err = retry(store, i, results[i]);
-		*again |= shipment->state == TO_SEND;
+		*again |= store->shipments[i].state == TO_SEND;
 	}
 	return err;
 }
@@ -447,7 +484,9 @@ static int run(struct store *store)
 	err = place_all(store, &store->exclude, &is_refused);
 	if (is_refused && store->exclude.count)
 		err = place_all(store, &nothing, &is_refused);
-	store->waits_until = jiffies + msecs_to_jiffies(timeout_ms(store));
+	store->began = jiffies;
+	store->moved = store->began;
+	store->lead_ms = LEAD_MS;
 	while (!err && again)
 		err = send_all(store, &again);
 	if (err)
@@ -481,8 +520,7 @@ int eggsfs_store(struct eggs_cluster *cluster, const struct eggs_transient *tran
 	if (!err)
 		err = run(store);
 	for (i = 0; i < store->blocks; i++) {
-		if (store->shipments[i].call)
-			eggs_call_end(store->shipments[i].call);
+		end_call(&store->shipments[i]);
 		if (store->shipments[i].payload)
 			eggs_payload_put(store->shipments[i].payload);
 	}
