@@ -122,3 +122,5 @@ lose_large_packets() { # NAME [MATCH]
 	limit_segments 65535 && return $status
 }
 check "nor if that path loses large packets" lose_large_packets mtu
+# As between hosts with jumbo frames. All handshakes succeed, so only the module sees the fault.
+check "nor if it loses them only after the handshake" lose_large_packets jumbo 'ct bytes gt 6000'

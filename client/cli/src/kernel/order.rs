@@ -27,6 +27,11 @@ impl ConnectionOrder {
         MessageKind::from_u16(u16::from_ne_bytes(self.field(KIND)))
     }
 
+    /// Returns true if the module only reports a silent connection, and expects no answer.
+    pub(super) fn is_report(&self) -> bool {
+        i32::from_ne_bytes(self.field(RESULT)) != 0
+    }
+
     /// Returns `None` if the number of a block server is not valid.
     pub(super) fn target(&self) -> Option<Target> {
         let ip = Ipv6Addr::from(self.field::<16>(IP));

@@ -68,6 +68,12 @@ fn read_order() -> io::Result<Option<ConnectionOrder>> {
 
 impl MountHelper<'_> {
     async fn answer_order(&self, order: ConnectionOrder) -> io::Result<()> {
+        if order.is_report() {
+            if let (Some(client), Some(target)) = (self.client.get(), order.target()) {
+                client.cluster().rpc().doubt_path(target.address);
+            }
+            return Ok(());
+        }
         let opened = tokio::time::timeout(ORDER_TIME_MAX, Box::pin(self.open_socket(&order))).await;
         let late = |_| {
             Err(OrderFailure(

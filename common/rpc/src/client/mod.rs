@@ -176,6 +176,12 @@ impl Client {
             .map_err(|error| config.explain_failure(address, error.into()))
     }
 
+    /// Learns that a detached connection has fallen silent, and looks for another route.
+    pub fn doubt_path(&self, address: SocketAddr) {
+        let route = self.pool.with_server(address, |it| it.route.clone());
+        route.explore_soon();
+    }
+
     /// Returns the number of calls by this client and its clones, including failed ones. Those
     /// that keep the credential current do not count.
     pub fn calls(&self) -> u64 {
