@@ -37,7 +37,7 @@ fn with_hub(
     test(&cluster, interposer.hub().context("a hub")?, &runtime)
 }
 
-/// Drops the packets to `shard1` from each of `sources`, or else from clients, and checks the cluster.
+/// Drops the packets to `shard1` from each of `sources`, or else those from clients.
 fn with_cut_to_shard1(sources: &[&str]) -> Result<()> {
     with_hub(
         &["--no-mount", "--failure-domains=5"],

@@ -156,7 +156,7 @@ impl ClientConnection {
         self.pending.is_silent_for(self.silence) && !hears_bytes()
     }
 
-    /// Returns true if the server's host has acknowledged nothing of an earlier request for too long.
+    /// Returns true if the host has acknowledged nothing of an earlier request for too long.
     pub(super) fn is_stuck(&self) -> bool {
         let waits =
             |it: TcpCounters| it.unacknowledged > 0 && it.since_acknowledgement >= self.silence;
