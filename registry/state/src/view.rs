@@ -273,7 +273,7 @@ pub fn silent_nodes(store: &dyn StoreRead, ms: u64) -> Result<Vec<(NodeId, Socke
         .iter()
         .any(|(node, _)| node.role() == ProcessRole::Blocks)
     {
-        let disks = disks::list(store)?.into_iter().map(|(_, record)| record);
+        let disks = disks::list(store)?.into_values();
         let in_service = disks.filter(|it| !it.condition.is_decommissioned());
         let in_service = std::collections::BTreeSet::from_iter(in_service.map(|it| it.node));
         silent.retain(|(node, _)| node.role() != ProcessRole::Blocks || in_service.contains(node));
