@@ -42,6 +42,7 @@ fn with_cut_to_shard1(sources: &[&str]) -> Result<()> {
     with_hub(
         &["--no-mount", "--failure-domains=5"],
         |cluster, hub, runtime| {
+            cluster.operate("policy set / extent 20M=3+2")?;
             let client = runtime.block_on(cluster.client())?.with_timeout(LONG);
             let leads = |map: &ClusterMap| {
                 let led = map
