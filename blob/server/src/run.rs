@@ -169,7 +169,10 @@ async fn run_upkeep(
     for looks in 0u32.. {
         for served in disks.all().skip(probed).cloned() {
             let trouble = Trouble::DiskStalls(served.disk.id());
-            let probing = report_stalls(registry.clone(), trouble, move || served.probe_write());
+            let path = served.disk.path().to_owned();
+            let probing = report_stalls(registry.clone(), trouble, path, move || {
+                served.probe_write()
+            });
             tokio::spawn(stop.clone().run_until_cancelled_owned(probing));
             probed += 1;
         }

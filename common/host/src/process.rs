@@ -185,6 +185,7 @@ impl ReplicaHost {
         let probing = eggs_cluster::report_stalls(
             cluster(),
             eggs_proto::trouble::Trouble::MetadataDiskStalls,
+            self.directory.path.clone(),
             probe,
         );
         tasks.spawn(stop.clone().run_until_cancelled_owned(probing));

@@ -57,7 +57,7 @@ pub enum RepairWait {
 
 /// The host of a client, or a process, that has reported a trouble. The registry names it by its
 /// connection, so a client cannot pose as several.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Witness {
     Process(NodeId),
     Client(std::net::IpAddr),
@@ -65,4 +65,9 @@ pub enum Witness {
 
 /// Reports the current troubles of the sender to the replica that receives it. It needs no leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReportTroubles(pub Vec<Trouble>);
+pub struct ReportTroubles {
+    pub troubles: Vec<Trouble>,
+    /// A replica passes on the report of this witness, which cannot reach the receiver. The
+    /// registry ignores this field from all other senders.
+    pub witness: Option<Witness>,
+}

@@ -216,6 +216,15 @@ impl Handler for RegistryHandler {
         reply.unwrap_or_else(refuse).into()
     }
 
+    /// Only to the other processes of the registry.
+    fn relays_to(&self, address: std::net::SocketAddr) -> bool {
+        let node = self
+            .started
+            .get()
+            .and_then(|it| it.replica.cluster.node_at(address));
+        node.is_some_and(|node| node.role() == ProcessRole::Registry)
+    }
+
     fn admit_client(&self, identity: &ClientIdentity) -> AdmissionVerdict {
         let Ok(StartedReplica { replica, .. }) = self.require_started() else {
             return AdmissionVerdict::NotReady;

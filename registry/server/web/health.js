@@ -15,11 +15,11 @@ const showPaths = table(byId("path-list"), {
   keyOf: (path) => `${path.host} ${path.fault}`,
   empty: "",
   columns: [
+    ["From", "mono", witnesses],
     ["To host", "mono", (path) => path.host],
     ["Processes", "wide", (path) => path.to.join(", ")],
     ["Fault", "", (path) => badge("warn", PATH_FAULTS[path.fault] ?? path.fault)],
-    ["From", "mono", witnesses],
-    ["Look at", "wide", (path) => (path.blames_host ? "this host" : "the path between the two")],
+    ["Look at", "wide", (path) => (path.blames_host ? path.host : "the path between the two")],
   ],
 });
 

@@ -11,7 +11,7 @@ use eggs_harness::namespaces::{self, ClientHost, NetworkHub, PacketFault, Packet
 use eggs_harness::{ClusterOptions, SeededContent, TestCluster, eventually, until};
 use eggs_proto::registry::{GetHealth, HealthFinding};
 use eggs_proto::shard::{ShardQuery, Usage};
-use eggs_proto::{BlockState, ClusterMap, ExtentBody, ShardId};
+use eggs_proto::{BlockState, ClusterMap, ExtentBody, GroupId, ShardId};
 use tokio::runtime::Runtime;
 
 const MIB: usize = 1 << 20;
@@ -93,6 +93,39 @@ fn a_client_that_cannot_reach_one_server_reaches_all_shards() -> Result<()> {
 #[test]
 fn a_coordinator_that_cannot_reach_one_server_makes_directories() -> Result<()> {
     with_cut_to_shard1(&["cdc0", "cdc1", "cdc2"])
+}
+
+#[test]
+fn health_names_the_cut_between_a_client_and_the_leader_of_the_registry() -> Result<()> {
+    with_hub(
+        &["--no-mount", "--failure-domains=1"],
+        |cluster, hub, runtime| {
+            let (host, operator) = (ClientHost::start(hub)?, runtime.block_on(cluster.client())?);
+            let map = runtime.block_on(operator.refresh_map())?;
+            let leader = map.groups[usize::from(GroupId::REGISTRY.0)]
+                .leader
+                .context("a leader")?
+                .to_string();
+            let (from, to) = (Some(ClientHost::NAME.into()), Some(leader.clone()));
+            hub.impose(&[PacketRule {
+                from,
+                to,
+                matter: PacketFault::Lost { permille: 1000 },
+            }])?;
+            host.run(|| {
+                let there = Runtime::new()?;
+                let client = eventually(LONG, || there.block_on(cluster.client()))?;
+                eventually(LONG, || {
+                    there.block_on(client.call_registry(GetHealth))?;
+                    let health = runtime.block_on(operator.call_registry(GetHealth))?;
+                    let names =
+                        |it: &HealthFinding| it.code == "PATH_CUT" && it.what.contains(&leader);
+                    ensure!(health.findings.iter().any(names), "{health:?}");
+                    Ok(())
+                })
+            })
+        },
+    )
 }
 
 #[test]

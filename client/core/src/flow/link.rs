@@ -168,12 +168,9 @@ impl LinkTransfer<'_> {
         let mut begun = self.begun.lock();
         let begun = begun.as_mut()?;
         let moved = self.progress().last_moved().unwrap_or(begun.began);
-        let lateness = self
-            .flow
-            .window
-            .lock()
-            .observe(begun, moved, least, Instant::now());
-        if lateness == Lateness::Silent {
+        let mut window = self.flow.window.lock();
+        let lateness = window.observe(begun, moved, least, Instant::now());
+        if window.has_room() {
             self.flow.changed.notify_one();
         }
         Some((lateness, moved))

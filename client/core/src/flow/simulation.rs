@@ -185,3 +185,21 @@ fn a_stream_gets_several_round_trips_of_its_link() {
         );
     }
 }
+
+#[test]
+fn a_connection_that_pauses_is_silent_only_after_the_full_link_has_drained() {
+    let mut link = SimulatedLink::new(100.0, Duration::from_millis(1), MIB / 8);
+    link.run();
+    let (began, mut paused) = (link.now, link.window.begin(MIB / 8, link.now));
+    link.run();
+    let mut judge = |window: &mut FlowWindow| window.observe(&mut paused, began, LEAST, link.now);
+    assert_eq!(judge(&mut link.window), Lateness::OnTime);
+    for other in link
+        .waiting
+        .drain(..)
+        .chain(link.moving.drain(..).map(|it| it.1))
+    {
+        link.window.abandon(other);
+    }
+    assert_eq!(judge(&mut link.window), Lateness::Silent);
+}

@@ -5,7 +5,8 @@
 //! (<https://datatracker.ietf.org/doc/draft-cheng-iccrg-delivery-rate-estimation/>).
 //!
 //! A transfer is late only if the client's own link does not explain its time. So a full link
-//! causes no hedges, and no server is blamed for it.
+//! causes no hedges, and no server is blamed for it. A full link also drops packets, and TCP then
+//! pauses single connections for seconds. So a pause counts only after the link has drained.
 //!
 //! **Invariant:** only bytes that moved slowly lower the rate. Idleness and slow servers do not.
 //! **Invariant:** a silent transfer takes no room, so a dead server does not stop the others.
@@ -28,7 +29,7 @@ pub(super) const SMALL_BYTES: u64 = 64 << 10;
 const LIMITED_TIME: Duration = Duration::from_millis(250);
 /// A transfer is late after so many times the time that the link needs for all bytes around it.
 const LATE_FACTOR: u32 = 3;
-/// A transfer is silent after this time without a byte, however full the link is.
+/// A transfer loses its room after this time without a byte, however full the link is.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// Hedges of transfers that still move may add one byte in so many.
 const HEDGE_DIVISOR: u64 = 20;
@@ -52,6 +53,8 @@ pub(super) struct FlowWindow {
     rate: Option<f64>,
     /// A transfer has met the limit of the link.
     has_limit: bool,
+    /// One bit for each of the last large transfers: whether it has queued on the link.
+    have_queued: u16,
     /// Of the last connection that a transfer has used.
     pub(super) round_trip: Duration,
     /// The bytes of all transfers that are not silent, and the number of the large ones.
@@ -95,6 +98,13 @@ impl FlowWindow {
 
     fn bytes_in(&self, time: Duration) -> u64 {
         (self.rate.unwrap_or(0.0) * time.as_secs_f64()) as u64
+    }
+
+    /// Returns true if most transfers queue on the link, and these bytes keep it busy.
+    fn is_full_with(&self, bytes: u64) -> bool {
+        self.has_limit
+            && self.have_queued.count_ones() >= u16::BITS / 2
+            && bytes >= self.size_bytes() / 4
     }
 
     /// Returns true if another large transfer may begin.
@@ -147,8 +157,12 @@ impl FlowWindow {
         } else {
             least
         };
-        let pause_max = allowed(others + transfer.bytes).unwrap_or(unmeasured);
-        let time_max = allowed(others + transfer.occupied).unwrap_or(Duration::MAX);
+        let pause_max =
+            allowed(transfer.occupied.max(others + transfer.bytes)).unwrap_or(unmeasured);
+        // Connections share a full link unevenly.
+        let is_full = self.is_full_with(others);
+        let around = (others + transfer.occupied) * (1 + u64::from(is_full));
+        let time_max = allowed(around).unwrap_or(Duration::MAX);
         let is_silent = pause >= pause_max.min(SILENCE_MAX).max(least);
         match (
             std::mem::replace(&mut transfer.is_silent, is_silent),
@@ -158,7 +172,7 @@ impl FlowWindow {
             (true, false) => self.occupy(transfer.bytes),
             (false, false) | (true, true) => {}
         }
-        if is_silent {
+        if is_silent && !is_full {
             Lateness::Silent
         } else if now - transfer.began >= time_max.max(least).max(2 * pause) {
             Lateness::Slow
@@ -187,6 +201,7 @@ impl FlowWindow {
         if transfer.bytes > SMALL_BYTES && !interval.is_zero() {
             let sample = (self.delivered - transfer.delivered) as f64 / interval.as_secs_f64();
             let known = self.rate.unwrap_or(sample);
+            self.have_queued = self.have_queued << 1 | u16::from(took >= LIMITED_TIME / 2);
             self.rate = Some(if took < LIMITED_TIME {
                 known.max(sample)
             } else if transfer.longest_pause > took / 2 {

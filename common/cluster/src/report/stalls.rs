@@ -6,6 +6,7 @@
 //!
 //! **Invariant:** a disk has at most one unfinished probe, on a thread that nothing waits for.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,13 +46,16 @@ impl SlowStreak {
     }
 }
 
-/// Runs `probe` again and again, and reports `trouble` while it stalls. Never returns.
+/// Runs `probe` of the disk at `path` again and again, and reports `trouble` while it stalls. Never
+/// returns.
 pub async fn report_stalls(
     cluster: ClusterClient,
     trouble: Trouble,
+    path: PathBuf,
     probe: impl Fn() -> ProbeExcuse + Send + Sync + 'static,
 ) {
     let (probe, mut streak) = (Arc::new(probe), SlowStreak::default());
+    let mut is_logged = false;
     loop {
         next_tick(streak.0.map_or(PROBE_PERIOD, |_| SLOW_UNDER_LOAD)).await;
         let (began, probe) = (Instant::now(), probe.clone());
@@ -66,9 +70,13 @@ pub async fn report_stalls(
             excuse = answer.map(|it| it.unwrap_or(ProbeExcuse::Load));
             if streak.judge_probe(began, began.elapsed(), excuse.unwrap_or(ProbeExcuse::Load)) {
                 cluster.note_trouble(trouble, PROBE_PERIOD);
+                if !std::mem::replace(&mut is_logged, true) {
+                    tracing::warn!(disk = %path.display(), "a disk stalls: writes to it are slow, or do not end; look for errors in the kernel log");
+                }
             }
         }
-        if streak.0.is_none() {
+        if streak.0.is_none() && std::mem::take(&mut is_logged) {
+            tracing::info!(disk = %path.display(), "a disk is fast again");
             cluster.forget_troubles(|it| *it == trouble);
         }
     }

@@ -49,6 +49,12 @@ impl ClusterClient {
         }
     }
 
+    /// Sends the report of a witness to a replica of the registry that it cannot reach. The witness
+    /// repeats its report, so a failure does not matter.
+    pub async fn pass_on_troubles(&self, to: SocketAddr, report: ReportTroubles) {
+        self.ask_replica(to, report, REPORT_PERIOD / 2).await;
+    }
+
     /// The process at an address, according to the cluster map.
     pub fn node_at(&self, address: SocketAddr) -> Option<NodeId> {
         let (map, address) = (self.map(), address.to_string());
@@ -63,7 +69,8 @@ impl ClusterClient {
             .as_mut()?
             .retain(|_, expiry| Instant::now() < *expiry);
         troubles.take_if(|it| it.is_empty());
-        Some(ReportTroubles(troubles.as_ref()?.keys().copied().collect()))
+        let (troubles, witness) = (troubles.as_ref()?.keys().copied().collect(), None);
+        Some(ReportTroubles { troubles, witness })
     }
 }
 
@@ -95,16 +102,21 @@ impl ClusterPaths {
 
 impl PathObserver for ClusterPaths {
     /// Servers use relays, too: the CDC must reach the leader of each shard. Blocks need none,
-    /// because parity replaces them, and the registry forwards requests by itself.
+    /// because parity replaces them.
     fn relays_for(&self, address: SocketAddr) -> Vec<SocketAddr> {
-        const RELAYED: [ProcessRole; 2] = [ProcessRole::Shard, ProcessRole::Cdc];
         let Some((cluster, node)) = self.locate(address) else {
             return Vec::new();
         };
-        if !RELAYED.contains(&node.role()) {
+        let (map, own) = (cluster.map(), cluster.rpc().credentials().subject());
+        let is_relayed = match node.role() {
+            ProcessRole::Shard | ProcessRole::Cdc => true,
+            // It knows a client by its address, and forwards the requests of one by itself.
+            ProcessRole::Registry => own.process_role().is_some_and(|it| it != ProcessRole::Gc),
+            ProcessRole::Blocks | ProcessRole::Gc | ProcessRole::Client => false,
+        };
+        if !is_relayed {
             return Vec::new();
         }
-        let (map, own) = (cluster.map(), cluster.rpc().credentials().subject());
         let is_third = |other| other != node && *own != CertificateSubject::Process(other);
         let peers = map
             .current_nodes()

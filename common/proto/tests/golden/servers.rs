@@ -477,12 +477,12 @@ fn registry_messages_are_pinned() {
             crate::jobs::report().into(),
             ListScheduledJobs.into(),
             GetLoadSources.into(),
-            eggs_proto::trouble::ReportTroubles(vec![
+            eggs_proto::trouble::ReportTroubles { witness: Some(eggs_proto::trouble::Witness::Client([192, 0, 2, 1].into())), troubles: vec![
                 Trouble::Path { to: NodeId::new(ProcessRole::Shard, 1), fault: PathFault::Unheard },
                 Trouble::DiskStalls(DiskId(2)),
                 Trouble::MetadataDiskStalls,
                 Trouble::RepairWaits(RepairWait::NoSources),
-            ])
+            ] }
             .into(),
         ],
         golden_file("RegistryRequest")

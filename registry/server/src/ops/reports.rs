@@ -1,9 +1,10 @@
 //! Periodic reports of servers. A report that repeats the stored state costs no log entry.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use eggs_machine::LogClock;
-use eggs_proto::ProcessRole::{Gc, Shard};
+use eggs_proto::ProcessRole::{Gc, Registry, Shard};
 use eggs_proto::activity::{LABEL_BYTES_MAX, LoadSources, to_label};
 use eggs_proto::clock::ClockSample;
 use eggs_proto::credential::CertificateSubject;
@@ -225,21 +226,51 @@ impl Operation for ReportTroubles {
     const IS_FORWARDED: bool = false;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
-        check_length(&self.0, REPORTED_TROUBLES_MAX)?;
-        for trouble in self.0 {
-            let witness = match (cx.peer.subject(), trouble) {
-                // A collector uses paths as a client, and the map does not know its host.
-                (CertificateSubject::Process(node), Trouble::Path { .. }) if node.role() == Gc => {
-                    None
-                }
-                (CertificateSubject::Process(node), _) => Some(Witness::Process(*node)),
-                _client => None,
-            };
-            let witness = witness.unwrap_or(Witness::Client(cx.peer.address.ip().to_canonical()));
-            cx.replica
+        check_length(&self.troubles, REPORTED_TROUBLES_MAX)?;
+        let (subject, replica) = (cx.peer.subject(), cx.replica);
+        let client = Witness::Client(cx.peer.address.ip().to_canonical());
+        let sender = match subject {
+            CertificateSubject::Process(node) => Witness::Process(*node),
+            _client => client,
+        };
+        if let Some(witness) = self
+            .witness
+            .filter(|_| subject.process_role() == Some(Registry))
+        {
+            replica
                 .troubles
-                .store_report(witness, &[trouble], Instant::now());
+                .store_report(witness, &self.troubles, Instant::now());
+            return Ok(());
         }
+        // A collector uses paths as a client, and the map does not know its host.
+        let is_collector = subject.process_role() == Some(Gc);
+        let as_client = |trouble: &Trouble| is_collector && matches!(trouble, Trouble::Path { .. });
+        let (paths, others): (Vec<_>, Vec<_>) = self.troubles.iter().copied().partition(as_client);
+        let unreached =
+            BTreeSet::from_iter(self.troubles.iter().filter_map(|trouble| match trouble {
+                Trouble::Path { to, .. } if to.role() == Registry && *to != replica.node => {
+                    replica.address_of(*to)
+                }
+                _about_others => None,
+            }));
+        let mut passing = Vec::new();
+        for (witness, troubles) in [(client, paths), (sender, others)] {
+            if !troubles.is_empty() {
+                replica
+                    .troubles
+                    .store_report(witness, &troubles, Instant::now());
+                let report = Self {
+                    troubles,
+                    witness: Some(witness),
+                };
+                passing.extend(
+                    unreached
+                        .iter()
+                        .map(|to| replica.cluster.pass_on_troubles(*to, report.clone())),
+                );
+            }
+        }
+        futures::future::join_all(passing).await;
         Ok(())
     }
 }

@@ -34,7 +34,11 @@ impl Operation for GetLastKnown {
             silent.sort_unstable();
             silent.dedup();
             findings.push(registry_without_quorum(&silent));
-            correct_remedies(&mut findings, &cx.replica.troubles.current(Instant::now()));
+            correct_remedies(
+                &mut findings,
+                &cx.replica.troubles.current(Instant::now()),
+                &map,
+            );
         }
         let health = spell_findings(findings, &map);
         Ok(LastKnown { node, map, health })

@@ -70,7 +70,11 @@ fn all_requests(about: &str) -> BTreeMap<&'static str, RegistryRequest> {
             demand: Default::default(),
         }
         .into(),
-        eggs_proto::trouble::ReportTroubles(Vec::new()).into(),
+        eggs_proto::trouble::ReportTroubles {
+            troubles: Vec::new(),
+            witness: None,
+        }
+        .into(),
     ];
     let all = requests_about(node)
         .into_iter()

@@ -103,6 +103,6 @@ pub fn check_health(view: &ClusterView) -> HealthReport<Remedy> {
     data::check(view, &mut findings);
     backup::check(view, &mut findings);
     jobs::check(view, &mut findings);
-    correct_remedies(&mut findings, &view.troubles);
+    correct_remedies(&mut findings, &view.troubles, &view.map);
     HealthReport::from_findings(findings)
 }

@@ -3,10 +3,11 @@
 //! **Invariant:** the report of a client changes no remedy of another finding.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 use eggs_proto::registry::Severity;
 use eggs_proto::trouble::{PathFault, RepairWait, Trouble, Witness};
-use eggs_proto::{DiskState, ProcessRole};
+use eggs_proto::{ClusterMap, DiskState, ProcessRole};
 
 use super::paths::{failing_paths, show_paths};
 use super::words::{show_count, show_list};
@@ -142,37 +143,40 @@ fn explain_wait(view: &ClusterView, wait: RepairWait) -> (&'static str, Remedy) 
 }
 
 /// Replaces the advice to start a process that runs, or whose host does not answer at all.
-pub fn correct_remedies(findings: &mut [HealthFinding], troubles: &[(Witness, Trouble)]) {
+pub fn correct_remedies(
+    findings: &mut [HealthFinding],
+    troubles: &[(Witness, Trouble)],
+    map: &ClusterMap,
+) {
     for finding in findings {
         let silent = match &finding.remedy {
             Remedy::StartProcess(node) => *node,
             Remedy::RestoreQuorum(nodes) if nodes.len() == 1 => nodes[0],
             _starts_nothing => continue,
         };
-        let fault = troubles.iter().filter_map(|it| match it {
-            (Witness::Process(_), Trouble::Path { to, fault }) if to.place() == silent.place() => {
-                Some(*fault)
+        let reports = troubles.iter().filter_map(|it| match *it {
+            (Witness::Process(witness), Trouble::Path { to, fault })
+                if to.place() == silent.place() && fault != PathFault::Slow =>
+            {
+                Some((fault, witness))
             }
             _about_others => None,
         });
-        let (note, remedy) = match fault.filter(|it| *it != PathFault::Slow).max() {
-            Some(PathFault::Cut) => (
-                "does not answer at all: its host is off, or cut off",
-                Remedy::CheckPath {
-                    from: None,
-                    to: silent,
-                },
+        let Some((fault, witness)) = reports.max() else {
+            continue;
+        };
+        let from = map
+            .node(witness)
+            .and_then(|it| Some(it.address.parse::<SocketAddr>().ok()?.ip()));
+        let check_path = Remedy::CheckPath { from, to: silent };
+        let (note, remedy) = match fault {
+            PathFault::Cut => (
+                "does not answer at all: its host is off, or a path is cut",
+                check_path,
             ),
-            Some(PathFault::LosesLargePackets) => (
-                "runs, but large packets get lost",
-                Remedy::CheckPath {
-                    from: None,
-                    to: silent,
-                },
-            ),
-            Some(PathFault::Hangs) => ("runs, but does not answer", Remedy::LookAtHung(silent)),
-            Some(PathFault::Unheard) => ("runs and answers", Remedy::ReadLog(silent)),
-            Some(PathFault::Slow) | None => continue,
+            PathFault::LosesLargePackets => ("runs, but large packets get lost", check_path),
+            PathFault::Hangs => ("runs, but does not answer", Remedy::LookAtHung(silent)),
+            PathFault::Unheard | PathFault::Slow => ("runs and answers", Remedy::ReadLog(silent)),
         };
         finding.what = format!("{}; {silent} {note}", finding.what);
         // A host that is lost for good looks like one that is cut off.

@@ -132,7 +132,7 @@ const CODES: &[Described] = &[
         severity: "degraded",
         meaning: "For 20 seconds, each synced test write to a disk has taken more than 250 ms, or one has not ended. A disk with other work may take up to a second.",
         effect: "Clients move their blocks to other disks. A disk that hangs also becomes `DISK_MISSING`.",
-        action: "Read the kernel log of its host. If the disk is failing, [drain it](disks.md).",
+        action: "The log of its server has the path. Read the kernel log of that host. If the disk is failing, [drain it](disks.md).",
     },
     Described {
         code: "FAILING_DISKS_IN_USE",

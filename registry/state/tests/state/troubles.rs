@@ -60,7 +60,7 @@ fn a_silent_process_is_started_only_if_nothing_says_that_it_runs() {
             LEADER,
             PathFault::Cut,
             Remedy::CheckPath {
-                from: None,
+                from: Some([127, 0, 0, 1].into()),
                 to: blocks(3),
             },
         ),
