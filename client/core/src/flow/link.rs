@@ -51,6 +51,11 @@ impl LinkFlow {
         self.window.lock().stream_bytes(least)
     }
 
+    /// See [`FlowWindow::is_bottleneck`].
+    pub(crate) fn is_bottleneck(&self) -> bool {
+        self.window.lock().is_bottleneck()
+    }
+
     /// Notes progress that others have waited for.
     pub(crate) fn note_busy(&self, at: Instant) {
         let mut busy_at = self.busy_at.lock();

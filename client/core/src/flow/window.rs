@@ -100,11 +100,9 @@ impl FlowWindow {
         (self.rate.unwrap_or(0.0) * time.as_secs_f64()) as u64
     }
 
-    /// Returns true if most transfers queue on the link, and these bytes keep it busy.
-    fn is_full_with(&self, bytes: u64) -> bool {
-        self.has_limit
-            && self.have_queued.count_ones() >= u16::BITS / 2
-            && bytes >= self.size_bytes() / 4
+    /// Returns true if most of the last transfers have queued on the link.
+    pub(super) fn is_bottleneck(&self) -> bool {
+        self.has_limit && self.have_queued.count_ones() >= u16::BITS / 2
     }
 
     /// Returns true if another large transfer may begin.
@@ -160,7 +158,7 @@ impl FlowWindow {
         let pause_max =
             allowed(transfer.occupied.max(others + transfer.bytes)).unwrap_or(unmeasured);
         // Connections share a full link unevenly.
-        let is_full = self.is_full_with(others);
+        let is_full = self.is_bottleneck() && others >= self.size_bytes() / 4;
         let around = (others + transfer.occupied) * (1 + u64::from(is_full));
         let time_max = allowed(around).unwrap_or(Duration::MAX);
         let is_silent = pause >= pause_max.min(SILENCE_MAX).max(least);

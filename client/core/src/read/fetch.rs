@@ -164,12 +164,17 @@ pub(super) async fn fetch_pages(
     }
     for index in hedged_read.late_blocks() {
         if let Some(block) = blocks.get(usize::from(index)) {
+            if slow.contains(&index) {
+                inner.suspect_slow_link(block.disk_id);
+            } else if inner.downloads.is_bottleneck() {
+                // The link may have lost packets, and reading around a disk takes more of it. So
+                // the disk is avoided only if it does not answer a probe either.
+                probe_disk(inner, block.disk_id, block.block, block.checksum);
+                continue;
+            }
             inner
                 .disk_health
                 .record_fault(block.disk_id, DiskFault::Slow);
-            if slow.contains(&index) {
-                inner.suspect_slow_link(block.disk_id);
-            }
         }
     }
     drop(fetches);
