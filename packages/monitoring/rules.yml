@@ -57,16 +57,38 @@ groups:
           command: eggscli status
           advice: Follow [Cloned, moved, reset and missing disks](copies.md).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsdiskmixup
+      - alert: EggsfsDiskStalls
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"DISK_STALLS|METADATA_DISK_STALLS"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Writes to a disk are slow, or do not end.
+          cause: The disk or its controller is failing, or other programs keep it busy.
+          effect: Writers lose time before they avoid it. Changes of metadata may wait for it.
+          command: eggscli status
+          advice: It names the disk and its host; see [Disks that hang](disks.md#disks-that-hang-or-turn-read-only).
+          runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsdiskstalls
+      - alert: EggsfsPathFails
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"PATH_CUT|PATH_LOSES_LARGE_PACKETS|LINK_SLOW"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A path in the network is cut, is slow, or loses large packets.
+          cause: A firewall rule, a bad link or a wrong MTU is in the way, or a host is off.
+          effect: Requests take longer, and new files may get less redundancy.
+          command: eggscli status
+          advice: It names both ends; see [When a path fails](network.md#when-a-path-fails).
+          runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfspathfails
       - alert: EggsfsRepairStalled
-        expr: sum by (cluster) (eggs_gc_unrepaired_blocks) > 0 and sum by (cluster) (increase(eggs_gc_repaired_blocks_total[1h])) == 0
+        expr: sum by (cluster) (eggs_gc_unrepaired_blocks) > 0 and sum by (cluster) (increase(eggs_gc_repaired_blocks_total[1h])) == 0 or max by (cluster) (cluster_code:eggs_finding_severity:max{code="REPAIR_WAITS"}) > 0
         for: 1h
         labels: {severity: critical}
         annotations:
           summary: Lost blocks wait, and the collector has rebuilt none for an hour.
-          cause: Too few failure domains have room, or too few blocks of an extent are left.
+          cause: Too few failure domains have room, too many are silent, or too few blocks of an extent are left.
           effect: The next failure may make files unreadable.
-          command: eggscli disk list
-          advice: Bring disks back or add some, in as many failure domains as the erasure scheme has blocks.
+          command: eggscli gc status
+          advice: It says why repair waits. Bring disks back or add some, in as many failure domains as the erasure scheme has blocks.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsrepairstalled
       - alert: EggsfsCollectorDown
         expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="GC_DOWN"}) > 0

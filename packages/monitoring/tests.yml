@@ -70,6 +70,22 @@ tests:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 40m
         exp_samples: [{labels: '{alertname="EggsfsDiskMixUp"}', value: 19}]
+  - name: EggsfsDiskStalls
+    interval: 1m
+    input_series:
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="METADATA_DISK_STALLS"}', values: '0x4 1x19 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="EggsfsDiskStalls"}', value: 15}]
+  - name: EggsfsPathFails
+    interval: 1m
+    input_series:
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="PATH_CUT"}', values: '0x4 1x19 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="EggsfsPathFails"}', value: 10}]
   - name: EggsfsRepairStalled
     interval: 1m
     input_series:

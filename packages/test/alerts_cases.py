@@ -121,6 +121,23 @@ def disk_hidden(cluster):
     run('umount', disk)
 
 
+@fires('DiskStalls')
+def disks_slow(cluster):
+    cluster.set_faults('blocks3', delay_us=300_000)
+    yield
+    cluster.set_faults('blocks3')
+
+
+@fires('PathFails')
+def path_cut(_cluster):
+    """A block server cannot reach the registry's leader, but the other replicas."""
+    port = REGISTRY_PORT + REGISTRIES.index(registries_leader_last()[-1])
+    rule = f'meta skgid {first_group("blocks")} tcp dport {port} drop'
+    run('nft', f'table inet cut {{ chain output {{ type filter hook output priority 0; {rule}; }}; }}')
+    yield
+    run('nft', 'delete table inet cut')
+
+
 @fires('CollectorDown')
 def collector_down(cluster):
     with killed(cluster, 'gc0'):
