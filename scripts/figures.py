@@ -77,7 +77,7 @@ def tabulate_builds(page):
 
 
 def tabulate_links(page):
-    run, rows = SavedRun("bench-links"), []
+    run, rows = SavedRun("bench-links", "quick"), []
     for job in dict.fromkeys(what.rpartition(": ")[0] for what in run.figures):
         rate, traffic, stat = (run[f"{job}: {what}"] for what in ("rate", "traffic", "slowest stat"))
         cells = (rate, rate < 0.85), (traffic, traffic > 1.15), (stat, stat > 1)

@@ -46,9 +46,11 @@ bench-mirror: bench-programs ## snapshot and mirror of 100,000 files, beside rcl
 bench-scale: bench-programs ## registry, shards and collector with 10, 100 and 1,000 hosts; SCALE="--hosts 100" for less
 	$(BENCH) scale $(SCALE)
 
-bench-links: bench-programs ## a mount behind links of 20 to 1,000 Mbit/s, beside plain TCP; needs root
+# The link decides its results, so the quick build is enough.
+bench-links: override MEASURED = quick
+bench-links: tools ## a mount behind links of 20 to 1,000 Mbit/s, beside plain TCP; needs root
 	@scripts/deps.sh cluster-test
-	$(BENCH) links
+	$(RECORD) $(BIN)/eggsbench --json $(ARGS) links
 
 bench-tenants: bench-programs ## the latency of one identity while another floods the cluster
 	$(BENCH) tenants
