@@ -105,7 +105,7 @@ class SoakSite:
                              scp -qp /etc/eggsfs/cluster.conf {host.address}:/etc/eggsfs/""")
         for host in self.servers[0], *self.clients:
             host.sh('mkdir /data; mount -t eggsfs eggsfs /data')
-        self.far.sh("""eggsrun --dir /var/lib/eggsfs/far --daemon --meta-replicas 1 --failure-domains 2 2>&1
+        self.far.sh("""eggsrun --dir /var/lib/eggsfs/far --daemon --meta-replicas 1 --failure-domains 3 2>&1
                        eggscli policy set / extent 20M=1+1; eggscli mkdir /backup
                        systemd-run -q -u eggss3 -E HOME eggss3 --keys /etc/eggsfs/keys --listen 10.0.0.8:9000""")
         self.operate(f"""for name in python s3; do eggscli access identity issue $name $name --root /soak --valid-for 5m --renewable; done

@@ -10,7 +10,7 @@ use eggs_proto::{DiskId, Extent, InodeId, Refusal, SHARD_COUNT, ShardId, Storage
 use futures::{StreamExt as _, stream};
 
 use crate::control::WorkControl;
-use crate::planning::{BalancePlan, blocks_of};
+use crate::planning::BalancePlan;
 use crate::repairer::ScrubCluster;
 use crate::shard_reader::{ExtentPages, InodeList, is_outdated};
 
@@ -84,16 +84,15 @@ impl<H: ScrubCluster> FullDisk<'_, H> {
     }
 
     async fn move_block(&self, file: InodeId, extent: &Extent) -> Result<(), ClientError> {
-        let Some(index) =
-            self.plan
-                .movable_block(&self.repairer.map(), blocks_of(extent), self.source)
-        else {
+        let map = self.repairer.map();
+        let indexes = self.plan.movable_blocks(&map, extent, self.source);
+        if indexes.is_empty() {
             return Ok(());
-        };
+        }
         let bytes = match self
             .client
             .maintenance()
-            .move_blocks(file, extent, &[index], &self.plan.avoid)
+            .move_blocks(file, extent, &indexes, &self.plan.avoid)
             .await
         {
             Ok(moved) => moved.bytes,

@@ -22,7 +22,7 @@ use futures::{StreamExt, stream};
 use tokio::sync::mpsc;
 
 use crate::planning::{
-    LostDisks, ShardAssignment, are_too_many_silent, explain_no_room, next_batch,
+    LostDisks, ShardAssignment, are_too_many_silent, explain_no_room, next_batch, reform_cause,
 };
 use crate::quiet::QuietAnswers;
 use crate::repair_limits::RepairSlots;
@@ -352,7 +352,7 @@ impl<H: RepairCluster> RepairPass<'_, H> {
             };
             for extent in page {
                 let lost = self.lost.blocks_of(&extent);
-                let margin = self.lost.margin(&extent);
+                let margin = self.lost.margin(&self.repairer.map(), &extent);
                 largest = largest.max(margin.unwrap_or(0));
                 if let (RepairScope::First(_, MarginRange(_, most)), Some(margin)) = (scope, margin)
                     && margin > most
@@ -381,7 +381,7 @@ impl<H: RepairCluster> RepairPass<'_, H> {
                 let is_known = is_endangered && self.knows_all_endangered.get();
                 let was_tried = self
                     .lost
-                    .margin(extent)
+                    .margin(&self.repairer.map(), extent)
                     .is_some_and(|margin| margin < least);
                 !is_known && !was_tried && self.lost.most_urgent(extent, lost) == Some(disk_id)
             }
@@ -397,6 +397,18 @@ pub(crate) async fn repair_blocks(
     lost: &[u8],
     stats: &mut RepairStats,
 ) {
+    if let Some(cause) = reform_cause(&repairer.map(), extent, lost) {
+        match repairer.reform_extent(file, extent, lost, cause).await {
+            Ok(Some(bytes)) => {
+                stats.blocks += lost.len() as u64;
+                stats.bytes += bytes;
+                return;
+            }
+            Ok(None) => {}
+            // Repair may still help, and it reports what stands in the way.
+            Err(error) => tracing::debug!(%file, %error, "cannot give an extent another form"),
+        }
+    }
     let indexes = next_batch(&repairer.map(), extent, lost);
     let count = |indexes: &[u8]| indexes.len() as u64;
     let no_room = || explain_no_room(&repairer.map(), extent, lost);

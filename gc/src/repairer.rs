@@ -6,20 +6,23 @@ use std::time::Duration;
 
 use bytes::Bytes;
 pub(crate) use eggs_client::maintenance::BlockCondition;
-use eggs_client::maintenance::Repaired;
-use eggs_client::{Client, ClientError};
+use eggs_client::maintenance::{ReformCause, Repaired};
+use eggs_client::{Client, ClientError, FileInDirectory};
 use eggs_proto::block::{BlockReply, BlockRequest, DamagedBlock};
 use eggs_proto::shard::{MarkBlocks, QuietShard, ShardQuery, ShardReply};
 use eggs_proto::{BlockId, ClusterMap, DiskId, Extent, ExtentBlock, InodeId, NodeId, ShardId};
+use tokio::sync::Semaphore;
 
 use crate::control::WorkControl;
-use crate::planning::{RepairTraffic, ShardAssignment, is_shard_of};
-use crate::shard_reader::ShardReader;
+use crate::planning::{RepairTraffic, ShardAssignment, conversion_obstacle, is_shard_of};
+use crate::shard_reader::{ShardReader, is_outdated};
 
 /// Timeout of a request, long enough to read and write whole blocks.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for the list of damage. One server that does not answer delays the lists of all.
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Extents that get another form at the same time. Each takes four times its size in memory.
+const REFORMS_PARALLEL: usize = 4;
 
 pub trait RepairCluster: ShardReader {
     /// The cached cluster map. Its times may be old.
@@ -38,6 +41,18 @@ pub trait RepairCluster: ShardReader {
         extent: &Extent,
         indexes: &[u8],
     ) -> Result<Repaired, ClientError>;
+
+    /// Stores an extent anew in the form of its policy, if that helps and fits; see
+    /// [`Maintenance::find_full_form`]. Returns the bytes of its new blocks then.
+    async fn reform_extent(
+        &self,
+        _file: InodeId,
+        _extent: &Extent,
+        _lost: &[u8],
+        _cause: ReformCause,
+    ) -> Result<Option<u64>, ClientError> {
+        Ok(None)
+    }
 
     /// Learns how many files still have blocks to repair. A file counts once for each lost disk.
     fn note_files_left(&self, _files: u64) {}
@@ -75,6 +90,7 @@ pub(crate) struct RemoteRepairCluster<'a> {
     client: Client,
     node: NodeId,
     work: &'a WorkControl,
+    reforms: Semaphore,
 }
 
 impl<'a> RemoteRepairCluster<'a> {
@@ -83,6 +99,7 @@ impl<'a> RemoteRepairCluster<'a> {
             client: client.with_timeout(TIMEOUT),
             node,
             work,
+            reforms: Semaphore::new(REFORMS_PARALLEL),
         }
     }
 }
@@ -125,6 +142,35 @@ impl RepairCluster for RemoteRepairCluster<'_> {
             .await?;
         self.work.count_bytes(traffic.bytes);
         Ok(repaired)
+    }
+
+    async fn reform_extent(
+        &self,
+        file: InodeId,
+        extent: &Extent,
+        lost: &[u8],
+        cause: ReformCause,
+    ) -> Result<Option<u64>, ClientError> {
+        let maintenance = self.client.maintenance();
+        let found = maintenance
+            .find_full_form(file, extent, lost, cause)
+            .await?;
+        let fits = |(_, it): &(_, _)| conversion_obstacle(&self.client.map(), it).is_none();
+        let Some((dir, outdated)) = found.filter(fits) else {
+            return Ok(None);
+        };
+        let _memory = self.reforms.acquire().await;
+        // The extent may have followed a file that shares it.
+        if is_outdated(self, file, &outdated.extent).await {
+            return Ok(Some(0));
+        }
+        let written = outdated.layout().physical_bytes();
+        let traffic = 2 * outdated.extent.size + written; // read, written, read back
+        self.work.limit.take(traffic).await;
+        let owner = FileInDirectory { dir, file };
+        Box::pin(maintenance.convert_extent(owner, &outdated)).await?;
+        self.work.count_bytes(traffic);
+        Ok(Some(written))
     }
 
     fn note_files_left(&self, files: u64) {

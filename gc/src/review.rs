@@ -13,13 +13,15 @@ use eggs_client::{Client, ClientError};
 use eggs_cluster::ClusterClient;
 use eggs_proto::location::{DiskReview, ReviewProgress};
 use eggs_proto::registry::ListReviews;
-use eggs_proto::{BlockState, DiskId, Epoch, Extent, ExtentBlock, ExtentBody, InodeId, ShardId};
+use eggs_proto::{
+    BlockState, DiskId, Epoch, Extent, ExtentBlock, ExtentBody, InodeId, LOCATE_BLOCKS_MAX, ShardId,
+};
 use futures::{StreamExt as _, stream};
 
 use crate::Args;
 use crate::control::WorkControl;
 use crate::metrics::GcMetrics;
-use crate::planning::{blocks_of, crowded_block};
+use crate::planning::{blocks_of, crowded_blocks};
 use crate::repair::repair_blocks;
 use crate::repairer::{BlockCondition, RemoteRepairCluster, ScrubCluster};
 use crate::reported::repair_damaged;
@@ -185,9 +187,10 @@ async fn review_file(
             is_in_order &= repair_absent(repairer, review.disk_id, file, &page, stats).await;
         }
         for extent in page.iter().filter(|_| review.is_moved) {
-            if let Some(index) = crowded_block(&repairer.map(), extent, review.disk_id) {
+            let crowded = crowded_blocks(&repairer.map(), extent, review.disk_id);
+            if !crowded.is_empty() {
                 is_in_order = false;
-                repair_blocks(repairer, file, extent, &[index], stats).await;
+                repair_blocks(repairer, file, extent, &crowded, stats).await;
             }
         }
     }
@@ -208,15 +211,18 @@ async fn repair_absent(
         let ExtentBody::Blocks { layout, .. } = &extent.body else {
             return None;
         };
-        let block = blocks_of(extent).iter().find(|block| is_there(block))?;
-        Some((extent.offset, block, layout.block_bytes()))
+        let blocks = blocks_of(extent).iter().filter(|block| is_there(block));
+        Some(blocks.map(|block| (extent.offset, block, layout.block_bytes())))
     });
-    let expected: Vec<_> = expected.collect();
+    let expected: Vec<_> = expected.flatten().collect();
     if expected.is_empty() {
         return true;
     }
-    let ids = expected.iter().map(|(_, block, _)| block.block).collect();
-    let positions = repairer.locate_blocks(disk_id, ids).await;
+    let mut positions = Vec::new();
+    for some in expected.chunks(LOCATE_BLOCKS_MAX) {
+        let ids = some.iter().map(|(_, block, _)| block.block).collect();
+        positions.extend(repairer.locate_blocks(disk_id, ids).await);
+    }
     let mut has_all = positions.len() == expected.len();
     for ((offset, block, bytes), position) in expected.into_iter().zip(positions) {
         // Some file systems tell no positions, so only a check proves the absence.

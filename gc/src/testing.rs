@@ -244,7 +244,7 @@ impl TestCluster {
             offset: 0,
             extent: NewExtent {
                 size: 5000,
-                class: StorageClass::Flash,
+                placement: StorageClass::Flash.into(),
                 layout: ExtentLayout::for_size(5000, scheme, 1 << 20),
                 checksums: vec![Checksum(7); scheme.blocks()],
                 exclude: vec![],

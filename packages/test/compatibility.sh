@@ -82,7 +82,7 @@ write_release() {
     cd "$WORK/new"
     start_cluster
     eggscli --version >written-by
-    eggscli policy set / extent 32K=1+1,20M=2+1
+    eggscli policy set / extent 32K=1+1,20M=2+1 --yes
     eggscli policy set / class 0
     eggscli policy set / retention --keep forever
     eggscli mkdir /data /bucket

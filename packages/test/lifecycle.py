@@ -21,7 +21,7 @@ echo 'mistake = 1' >>/etc/eggsfs/eggsgc.toml
 if systemctl start eggsgc@0; then exit 1; fi
 sed -i /^mistake/d /etc/eggsfs/eggsgc.toml
 systemctl enable --now eggs{shuckle,shard,cdc,blocks,gc}@0
-until eggscli policy set / extent 20M=1+0; do sleep 1; done
+until eggscli status; do sleep 1; done
 echo '# changed' >>/etc/eggsfs/eggsshard.toml
 for unit in eggs{shuckle,shard,cdc,blocks,gc}@0; do
     until [ "$(systemctl show --value -p StatusText $unit)" = serving ]; do sleep 1; done

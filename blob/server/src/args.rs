@@ -41,7 +41,8 @@ pub struct Args {
     /// A disk to serve: `hdd:PATH` or `flash:PATH`. A new path is initialized as an empty disk
     #[arg(long = "disk", required = true)]
     pub disks: Vec<DiskArg>,
-    /// Capacity limit of each disk, for disks that share a file system
+    /// Capacity limit of each disk, for disks that share a file system on purpose. Without it, the
+    /// server refuses a new disk on the file system of another one
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     pub disk_capacity: Option<u64>,
     /// Space to keep free on each file system [default: 1 %, at most 1G]

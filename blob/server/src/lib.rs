@@ -17,6 +17,7 @@ mod devices;
 mod disk_claims;
 mod disk_threads;
 mod disks;
+mod file_systems;
 mod identity_reads;
 mod known_disks;
 mod latencies;

@@ -16,6 +16,7 @@ use eggs_block_store::{Disk, DiskOptions, OpenError};
 use eggs_proto::FailureDomainId;
 use parking_lot::Mutex;
 
+use crate::file_systems::ServerDirectories;
 use crate::known_disks::KnownDisks;
 use crate::{Args, ServedDisks};
 
@@ -36,6 +37,7 @@ enum OpenOutcome {
 struct DiskOpener {
     disks: ServedDisks,
     known: Arc<Mutex<KnownDisks>>,
+    directories: Arc<ServerDirectories>,
     path: PathBuf,
     options: DiskOptions,
 }
@@ -51,16 +53,19 @@ impl ServedDisks {
         {
             return Err(OpenError::InUse(twice.clone()).into());
         }
+        let directories = Arc::new(ServerDirectories::new(args));
         for (arg, path) in args.disks.iter().zip(&paths) {
             let opener = DiskOpener {
                 disks: disks.clone(),
                 known: known.clone(),
+                directories: directories.clone(),
                 path: path.clone(),
                 options: DiskOptions {
                     class: arg.class,
                     domain: FailureDomainId(args.domain),
                     reserve_bytes: args.disk_reserve,
                     capacity_bytes_max: args.disk_capacity,
+                    sharing_disks: 1,
                     direct_bytes_min: args.direct_bytes_min,
                     packed_blocks_max: args.packed_blocks_max,
                 },
@@ -97,8 +102,16 @@ impl ServedDisks {
 }
 
 impl DiskOpener {
-    fn run(self, first: &mpsc::Sender<OpenOutcome>) {
-        let outcome = self.try_open();
+    fn run(mut self, first: &mpsc::Sender<OpenOutcome>) {
+        let is_known = self.known.lock().note_of(&self.path).is_some();
+        let outcome = match self.directories.check_disk(&self.path) {
+            Err(error) if !is_known => OpenOutcome::Fatal(error),
+            // A known disk without its label is not mounted, and opening it says so.
+            checked => {
+                self.options.sharing_disks = checked.unwrap_or(1);
+                self.try_open()
+            }
+        };
         let is_locked = matches!(outcome, OpenOutcome::Locked(_));
         let mut late = first.send(outcome).err().map(|unsent| unsent.0);
         while is_locked && matches!(late, None | Some(OpenOutcome::Locked(_))) {

@@ -11,8 +11,8 @@ use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
 use eggs_block_store::{BlockPages, Disk, PinnedPages};
-use eggs_proto::block::{BlockRefusal, BlockReply};
-use eggs_proto::{BlockId, Checksum, DiskId, PAGE_BYTES, PAYLOAD_BYTES_MAX};
+use eggs_proto::block::{BlockRange, BlockRefusal, BlockReply};
+use eggs_proto::{BlockId, Checksum, DATA_BLOCKS_MAX, DiskId, PAGE_BYTES, PAYLOAD_BYTES_MAX};
 use eggs_rpc::{Bulk, PayloadSource, Peer};
 use tokio::time::{Instant, timeout_at};
 
@@ -73,16 +73,74 @@ impl BlockServer {
         Ok(answer)
     }
 
-    /// Reads pages for a client that knows the checksum of the block. Only clients that may read
-    /// the file have seen it (ADR 57).
-    pub(crate) async fn read_known(
+    /// Reads pages of several blocks in one job of their disk, and copies them into one reply.
+    pub(crate) async fn read_blocks(
         &self,
         peer: &Peer,
-        wanted: PageRequest,
-        checksum: Checksum,
+        disk_id: DiskId,
+        ranges: Vec<BlockRange>,
         deadline: Instant,
     ) -> Result<BlockResponse, BlockRefusal> {
-        let (disk_id, block) = (wanted.disk_id, wanted.block);
+        if !(1..=DATA_BLOCKS_MAX).contains(&ranges.len()) {
+            return Err(BlockRefusal::Malformed);
+        }
+        for range in &ranges {
+            self.check_known(peer, disk_id, range.block, range.checksum, deadline)
+                .await?;
+        }
+        let pages = ranges
+            .iter()
+            .fold(0u32, |sum, it| sum.saturating_add(it.pages));
+        let work = WorkKind::Read.for_role(peer.role);
+        let reservation = self
+            .reserve_memory(peer, work, disk_id, pages, deadline)
+            .await?;
+        let mut read = Vec::with_capacity(ranges.len());
+        for BlockRange {
+            block, page, pages, ..
+        } in ranges.iter().copied()
+        {
+            let wanted = PageRequest {
+                disk_id,
+                block,
+                page,
+                pages,
+            };
+            let Some(cached) = self.read_cached(wanted)? else {
+                break;
+            };
+            read.push(cached);
+        }
+        let answer = if read.len() == ranges.len() {
+            pages_response(join_pages(read), reservation)
+        } else {
+            let run = move |disk: &Disk| {
+                for range in &ranges[read.len()..] {
+                    read.push(disk.read(range.block, range.page, range.pages)?);
+                }
+                Ok(pages_response(join_pages(read), reservation))
+            };
+            let served = self.disks.get(disk_id).ok_or(BlockRefusal::WrongDisk)?;
+            served.run_job(work, deadline, run).await?
+        };
+        let bytes = u64::from(pages) * PAGE_BYTES as u64;
+        self.metrics.read.inc_by(bytes);
+        Ok(answer)
+    }
+
+    /// Checks the checksum by which a restricted client proves its right to a block. Only clients
+    /// that may read the file have seen it (ADR 57).
+    pub(crate) async fn check_known(
+        &self,
+        peer: &Peer,
+        disk_id: DiskId,
+        block: BlockId,
+        checksum: Option<Checksum>,
+        deadline: Instant,
+    ) -> Result<(), BlockRefusal> {
+        let Some(checksum) = checksum else {
+            return Ok(());
+        };
         let recorded = match self.checksums.get((disk_id, block)) {
             Some(recorded) => recorded,
             None => {
@@ -94,7 +152,7 @@ impl BlockServer {
             }
         };
         if recorded == checksum {
-            return self.read_block(peer, wanted, deadline).await;
+            return Ok(());
         }
         let identity = peer.identity.as_ref();
         let name = identity.map_or("none", |identity| identity.name.as_str());
@@ -154,6 +212,14 @@ impl BlockServer {
             Ok(reservation) => Ok(reservation?),
             Err(_) => Err(BlockRefusal::Overloaded),
         }
+    }
+}
+
+fn join_pages(parts: Vec<BlockPages>) -> BlockPages {
+    let bytes = Vec::from_iter(parts.iter().map(|part| &part.bytes[..])).concat();
+    BlockPages {
+        bytes: bytes.into(),
+        checksums: parts.into_iter().flat_map(|it| it.checksums).collect(),
     }
 }
 

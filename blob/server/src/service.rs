@@ -189,10 +189,12 @@ impl BlockServer {
                     page,
                     pages,
                 };
-                return match checksum {
-                    Some(checksum) => self.read_known(peer, wanted, checksum, deadline).await,
-                    None => self.read_block(peer, wanted, deadline).await,
-                };
+                self.check_known(peer, disk_id, block, checksum, deadline)
+                    .await?;
+                return self.read_block(peer, wanted, deadline).await;
+            }
+            BlockRequest::ReadMany { disk_id, ranges } => {
+                return Box::pin(self.read_blocks(peer, disk_id, ranges, deadline)).await;
             }
             BlockRequest::Erase {
                 facts,
@@ -384,7 +386,7 @@ impl Handler for BlockServer {
 const fn request_label(message: &BlockRequest) -> &'static str {
     match message {
         BlockRequest::Write { .. } | BlockRequest::WriteMany { .. } => "write",
-        BlockRequest::Read { .. } => "read",
+        BlockRequest::Read { .. } | BlockRequest::ReadMany { .. } => "read",
         BlockRequest::Erase { .. } => "erase",
         BlockRequest::Check { .. } => "check",
         BlockRequest::List { .. } => "list",

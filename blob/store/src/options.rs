@@ -14,6 +14,9 @@ pub struct DiskOptions {
     pub reserve_bytes: Option<u64>,
     /// Most bytes of blocks, for disks that share a file system. `None` is the whole file system.
     pub capacity_bytes_max: Option<u64>,
+    /// The number of disks on the file system, this one included. Each reports only its part of the
+    /// space, so that the cluster counts the file system once.
+    pub sharing_disks: u64,
     /// Size from which blocks bypass the page cache, in bytes, where the file system supports it.
     /// The first read of such a block comes from the disk.
     pub direct_bytes_min: u64,
@@ -39,6 +42,7 @@ impl DiskOptions {
             domain,
             reserve_bytes: None,
             capacity_bytes_max: None,
+            sharing_disks: 1,
             direct_bytes_min: Self::DIRECT_BYTES_MIN,
             packed_blocks_max: Self::PACKED_BLOCKS_MAX,
         }

@@ -101,7 +101,7 @@ impl Disk {
         let cap = self.options.capacity_bytes_max.unwrap_or(u64::MAX);
         let pending = counters.pending.load(Ordering::Relaxed);
         Ok(DiskUsage {
-            capacity_bytes: file_system.total.min(cap),
+            capacity_bytes: (file_system.total / self.options.sharing_disks.max(1)).min(cap),
             available_bytes: self.fair_capacity(&file_system).saturating_sub(pending),
             used_bytes: counters.bytes.load(Ordering::Relaxed),
             blocks: counters.blocks.load(Ordering::Relaxed),
@@ -137,13 +137,11 @@ impl Disk {
     /// Bytes that the disk may promise. Disks that share a file system each promise only their
     /// allowance of its free space. Otherwise they would promise the same bytes.
     fn fair_capacity(&self, file_system: &FileSystemSpace) -> u64 {
-        let Some(cap) = self.options.capacity_bytes_max else {
-            return self.available_bytes(file_system);
-        };
+        let part = file_system.total / self.options.sharing_disks.max(1);
+        let cap = self.options.capacity_bytes_max.unwrap_or(part).min(part);
         let reserve = self.options.reserve_of(file_system.total);
         let free = file_system.free.saturating_sub(reserve);
-        let total = u128::from(file_system.total.max(1));
-        let allowance = u128::from(free) * u128::from(cap.min(file_system.total)) / total;
+        let allowance = u128::from(free) * u128::from(cap) / u128::from(file_system.total.max(1));
         // The allowance never exceeds `free`.
         self.available_bytes(file_system).min(allowance as u64)
     }

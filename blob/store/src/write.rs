@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt;
+use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
@@ -15,10 +16,14 @@ use eggs_proto::{
 };
 
 use crate::format::{build_trailer, file_bytes, is_block_size};
+use crate::packs::PACKED_BYTES_MAX;
 use crate::paths::slot_of;
 use crate::usage::counted_bytes;
 use crate::write_contents::{WriteMode, write_contents};
 use crate::{BlockSummary, Disk, StoreError};
+
+/// Most further threads that write the large blocks of one request.
+const WRITE_THREADS_MAX: usize = 3;
 
 /// A write that the disk accepts.
 pub(crate) struct CheckedWrite<'a> {
@@ -73,18 +78,36 @@ impl Disk {
 
     /// Like [`Disk::write`], with one result for each block. Small blocks share one flush. A second
     /// order for the same block is refused.
-    pub fn write_many(
-        &self,
-        blocks: &[(&WriteOrder, &[u8])],
+    pub fn write_many<'a>(
+        &'a self,
+        blocks: &[(&'a WriteOrder, &'a [u8])],
         now: Time,
     ) -> Vec<Result<MacTag, StoreError>> {
         let (mut seen, mut results, mut places, mut packed) =
             (BTreeSet::new(), Vec::new(), Vec::new(), Vec::new());
-        for (index, (order, payload)) in blocks.iter().enumerate() {
-            let begun = match seen.insert(order.facts.block) {
-                true => self.begin_write(order, payload, now),
-                false => Err(BlockRefusal::Malformed.into()),
-            };
+        let begin = |(order, payload): (&'a WriteOrder, &'a [u8]), is_new| match is_new {
+            true => self.begin_write(order, payload, now),
+            false => Err(BlockRefusal::Malformed.into()),
+        };
+        // Each large block waits for the flush of its own file. So the first few do that together.
+        let all = std::thread::scope(|scope| {
+            let mut threads = blocks.len().min(WRITE_THREADS_MAX + 1).saturating_sub(1);
+            let started = Vec::from_iter(blocks.iter().map(|block| {
+                let is_new = seen.insert(block.0.facts.block);
+                if threads > 0 && block.0.facts.size > PACKED_BYTES_MAX {
+                    threads -= 1;
+                    let thread = std::thread::Builder::new();
+                    if let Ok(thread) = thread.spawn_scoped(scope, move || begin(*block, is_new)) {
+                        return Err(thread);
+                    }
+                }
+                Ok(begin(*block, is_new))
+            }));
+            Vec::from_iter(started.into_iter().map(|it| {
+                it.unwrap_or_else(|thread| thread.join().unwrap_or_else(|it| resume_unwind(it)))
+            }))
+        });
+        for (index, begun) in all.into_iter().enumerate() {
             places.extend(matches!(begun, Ok(Some(_))).then_some(index));
             results.push(begun.map(|write| packed.extend(write)));
         }

@@ -26,6 +26,7 @@ pub fn block(bytes: &[u8]) {
         }) => unsigned(&facts, Statement::MayErase(write_expiry), capability),
         Some(
             BlockRequest::Read { .. }
+            | BlockRequest::ReadMany { .. }
             | BlockRequest::Check { .. }
             | BlockRequest::List { .. }
             | BlockRequest::Locate { .. }

@@ -212,7 +212,7 @@ fn write_blocks() -> Vec<u8> {
         note: "note".into(),
         extent: NewExtent {
             size: 9000,
-            class: StorageClass::Flash,
+            placement: StorageClass::Flash.into(),
             layout: ExtentLayout::for_size(9000, scheme, 1 << 20),
             checksums: vec![Checksum(5); 3],
             exclude: vec![],

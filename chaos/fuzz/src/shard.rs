@@ -85,7 +85,7 @@ fn answer(
         cut_epoch: 0,
         map: &map,
         keys: &|_| Some(key()),
-        most_free: eggs_proto::MostFree::from_map(&map),
+        topology: &eggs_proto::redundancy::Topology::from_map(&map),
         weights: &eggs_shard::DiskWeights::ALL_FULL,
         entropy: [7; 32], // always the same, so that the fuzzer can learn cookies
         origin,

@@ -4,7 +4,7 @@
 //! are written for host 0, with the addresses `127.0.1.x` and the usual directories. This module
 //! translates their commands and runs them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
@@ -100,9 +100,17 @@ impl HandCluster {
         self
     }
 
-    /// Starts the metadata hosts, disks on `storage_hosts`, and one collector. Sets the extent
-    /// policy of the root, and waits until the cluster is healthy.
+    /// Like [`Self::start_hosts`], and then sets the extent policy of the root.
     pub fn start_all(&mut self, storage_hosts: usize, extent_policy: &str) -> Result<()> {
+        self.start_hosts(storage_hosts)?;
+        let policy = format!("eggscli policy set --yes / extent {extent_policy}");
+        eventually(BOUND, || self.run(&policy)?.ok())?;
+        self.wait_healthy()
+    }
+
+    /// Starts the metadata hosts, disks on `storage_hosts`, and one collector. Waits until the
+    /// cluster is healthy.
+    pub fn start_hosts(&mut self, storage_hosts: usize) -> Result<()> {
         for command in self.guide.clone() {
             let hosts = match server_kind(&command.line) {
                 Some("blocks") => storage_hosts,
@@ -114,8 +122,13 @@ impl HandCluster {
             };
             (0..hosts).try_for_each(|host| self.type_command(&command, host))?;
         }
-        let policy = format!("eggscli policy set / extent {extent_policy}");
-        eventually(BOUND, || self.run(&policy)?.ok())?;
+        eventually(BOUND, || {
+            let disks = self.json("disk list")?;
+            let disks = disks.as_array().into_iter().flatten();
+            let hosts = BTreeSet::from_iter(disks.map(|it| it["failure_domain"].to_string()));
+            ensure!(hosts.len() >= storage_hosts, "only {hosts:?} have disks");
+            Ok(())
+        })?;
         self.wait_healthy()
     }
 
@@ -210,6 +223,9 @@ impl HandCluster {
         let name = format!("{kind}{host}");
         let options = self.options.get(kind).map_or("", String::as_str);
         let mut line = format!("exec setpriv --pdeathsig KILL {line} {options}");
+        if kind == "blocks" && !line.contains("--disk-capacity") {
+            line += " --disk-capacity 1T"; // all disks of a test share a file system
+        }
         for option in ["--id ", "--domain ", &format!("/{kind}")] {
             line = line.replace(&format!("{option}0"), &format!("{option}{host}"));
         }

@@ -18,7 +18,7 @@ from .tools import (USER, OwnMount, become_user, both, check, check_in_both_mode
 def refused_bytes_stay_on_the_host_and_the_next_write_fails():
     os.mkdir(local('spool'))
     mount, content = OwnMount('--spool-dir', local('spool')), unique_bytes(1, 20_000)
-    cli('policy', 'set', inside(), 'extent', '20M=16+16')  # more blocks than the cluster has disks
+    cli('policy', 'set', inside(), 'extent', '20M=16+16', '--yes')  # more blocks than the cluster has disks
 
     def is_refused_at_close():
         descriptor = create(f'{mount.here}/first', content)
@@ -42,7 +42,7 @@ def refused_bytes_stay_on_the_host_and_the_next_write_fails():
 def a_refused_file_never_reads_as_empty():
     mount, content = OwnMount(), unique_bytes(1, 20_000)
     cli('policy', 'set', inside(), 'durability', 'fsync')
-    cli('policy', 'set', inside(), 'extent', '20M=16+16')
+    cli('policy', 'set', inside(), 'extent', '20M=16+16', '--yes')
     for number in range(100):  # until the mount knows both policies
         writer = create(path := f'{mount.here}/{number}', content)
         reader = os.open(path, os.O_RDONLY)

@@ -11,8 +11,8 @@ use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{Dentry, OldVersion, ShardChange, ShardQuery, ShardReply, TransientInfo};
 use eggs_proto::{
     BlockId, ClusterMap, DiskId, DiskInfo, DiskKey, Epoch, ExtentBody, GroupInfo, InodeId,
-    LevelRange, MostFree, Name, NodeId, NodeInfo, ProcessRole, QuotaRule, QuotaUse, Refusal,
-    RequestId, ShardId, StorageClass, decode, encode,
+    LevelRange, Name, NodeId, NodeInfo, ProcessRole, QuotaRule, QuotaUse, Refusal, RequestId,
+    ShardId, StorageClass, decode, encode,
 };
 use eggs_rpc::clock::wall;
 use eggs_shard::leader::{ShardLeader, ShardView};
@@ -66,7 +66,7 @@ impl SimShard {
             cut_epoch: self.cut_epoch,
             map: &self.map,
             keys: &|_| Some(DISK_KEY),
-            most_free: MostFree::from_map(&self.map),
+            topology: &eggs_proto::redundancy::Topology::from_map(&self.map),
             weights: &DiskWeights::ALL_FULL,
             entropy: std::array::from_fn(|_| dice::below(256) as u8),
             origin,

@@ -22,8 +22,25 @@ const BELIEF_US_MAX: u64 = 2_500_000;
 /// Processes with one disk each.
 pub const DISKS: u32 = 6;
 
+/// The kind of cluster that a seed simulates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClusterShape {
+    /// It has the feature level of 0.3.0, and each disk is a failure domain.
+    FirstLevel,
+    /// Each disk is a failure domain, and some extents have their data on one disk.
+    SixDomains,
+    /// Two blocks of an extent may share a failure domain.
+    ThreeDomains,
+}
+
 impl World {
     pub fn populate(&mut self) {
+        let shapes = [
+            ClusterShape::FirstLevel,
+            ClusterShape::SixDomains,
+            ClusterShape::ThreeDomains,
+        ];
+        self.shape = self.random.pick(&shapes).unwrap_or(self.shape);
         for role in [ProcessRole::Shard, ProcessRole::Cdc, ProcessRole::Registry] {
             for index in 0..REPLICAS {
                 self.add_process(NodeId::new(role, index));
@@ -33,7 +50,10 @@ impl World {
             let node = NodeId::new(ProcessRole::Blocks, index);
             self.add_process(node);
             let key = DiskKey::new(self.random.bytes());
-            let disk = Disk::new(node, key);
+            let mut disk = Disk::new(node, key);
+            if self.shape == ClusterShape::ThreeDomains {
+                disk.domain.0 /= 2;
+            }
             self.disks.insert(disk.disk_id, disk);
         }
         let collector = NodeId::new(ProcessRole::Gc, 0);

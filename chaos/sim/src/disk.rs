@@ -88,6 +88,7 @@ impl Disk {
             BlockRequest::Read { .. }
             | BlockRequest::List { .. }
             | BlockRequest::WriteMany { .. }
+            | BlockRequest::ReadMany { .. }
             | BlockRequest::Locate { .. }
             | BlockRequest::Describe { .. }
             | BlockRequest::ReadForwards { .. }

@@ -10,6 +10,8 @@ pub const EXPECTED: &[&str] = &[
     "a draft ended at its deadline",
     "a draft was set aside",
     "a draft was shown",
+    "a file has its data on one disk",
+    "a file has two blocks in a failure domain",
     "a file lost blocks and can be read",
     "a lease was used",
     "a lock was in the way",
@@ -79,6 +81,7 @@ pub const EXPECTED: &[&str] = &[
     "accepted Rename",
     "accepted RenewDraft",
     "accepted ReplaceBlocks",
+    "accepted RestartExtent",
     "accepted ReportReferences",
     "accepted ReportTrees",
     "accepted Reserve",
@@ -455,6 +458,10 @@ pub const UNREACHABLE_REFUSALS: &[(&str, &str)] = &[
     (
         "CrossesRetention",
         "only real leaders guard retention: the process test old_versions",
+    ),
+    (
+        "UnsafePlacement",
+        "it needs two of three hosts away: the process test small_clusters",
     ),
     (
         "MetadataFull",

@@ -5,15 +5,19 @@ use eggs_cdc::{CdcCommand, StepOutcome, next_step};
 use eggs_machine::{Command, CommandHeader};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::hello::PeerRole;
+use eggs_proto::registry::ReportProgram;
 use eggs_proto::registry::SetQuota;
 use eggs_proto::shard::{SetPolicy, ShardChange, ShardReply, ShardRequest};
+use eggs_proto::upgrade::ProgramVersion;
 use eggs_proto::{
-    AccessRight, ClientIdentity, GroupId, IdentityRoot, InodeId, Name, NodeId, Policy, ProcessRole,
-    QuotaLimits, Refusal, RenewalRule, RequestId, RetentionPolicy, ShardId, Time, decode, encode,
+    AccessRight, ClientIdentity, GroupId, IdentityRoot, InodeId, LevelRange, Name, NodeId, Policy,
+    ProcessRole, QuotaLimits, Refusal, RenewalRule, RequestId, RetentionPolicy, ShardId, Time,
+    decode, encode,
 };
 use eggs_registry_state::RegistryCommand;
 use eggs_shard::PrepareContext;
 
+use crate::cluster::ClusterShape;
 use crate::group::{Known, Proposal, Waiter};
 use crate::operations::ATTRIBUTES;
 use crate::run::RESTRICTED;
@@ -25,6 +29,14 @@ const NAMES: [&str; 3] = ["p", "q", "r"];
 impl World {
     /// Makes a few directories on one shard, which is sometimes that of root.
     pub(crate) fn preamble(&mut self) {
+        if self.shape != ClusterShape::FirstLevel {
+            // The first report gives a new cluster its feature level.
+            for node in Vec::from_iter(self.processes.keys().copied()) {
+                let (version, levels) = ("simulated".into(), LevelRange::SUPPORTED);
+                let program = ProgramVersion { version, levels };
+                self.command_registry(ReportProgram { node, program }.into());
+            }
+        }
         let shard = if self.random.permille(400) {
             InodeId::ROOT.shard()
         } else {
@@ -57,6 +69,21 @@ impl World {
         self.set_limits();
     }
 
+    fn command_registry(&mut self, command: RegistryCommand) {
+        let node = NodeId::new(ProcessRole::Registry, 0);
+        let header = CommandHeader {
+            clock: self.clock(node, GroupId::REGISTRY),
+            request: None,
+        };
+        let body = encode(&command);
+        let proposal = Proposal {
+            command: Command { header, body },
+            known: Known::Registry(command),
+            waiter: Waiter::Nobody,
+        };
+        self.commit(GroupId::REGISTRY, node, vec![proposal], false);
+    }
+
     /// Gives one directory a small quota, and restricts a client to writing in another one.
     fn set_limits(&mut self) {
         let made = NAMES.map(|text| {
@@ -72,18 +99,7 @@ impl World {
             counts_old: false,
         });
         let command = RegistryCommand::from(SetQuota { dir, limits });
-        let node = NodeId::new(ProcessRole::Registry, 0);
-        let header = CommandHeader {
-            clock: self.clock(node, GroupId::REGISTRY),
-            request: None,
-        };
-        let body = encode(&command);
-        let proposal = Proposal {
-            command: Command { header, body },
-            known: Known::Registry(command),
-            waiter: Waiter::Nobody,
-        };
-        self.commit(GroupId::REGISTRY, node, vec![proposal], false);
+        self.command_registry(command);
         let roots = [
             (InodeId::ROOT, AccessRight::Read),
             (home, AccessRight::Write),
@@ -173,7 +189,7 @@ impl World {
             cut_epoch: 0,
             map: &eggs_proto::ClusterMap::default(),
             keys: &|_| None,
-            most_free: eggs_proto::MostFree::default(),
+            topology: &eggs_proto::redundancy::Topology::default(),
             weights: &eggs_shard::DiskWeights::ALL_FULL,
             entropy: [0; 32],
             origin: PeerRole::Server,

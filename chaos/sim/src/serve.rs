@@ -169,7 +169,7 @@ impl World {
                 .unwrap_or(0),
             map: &process.memory.map,
             keys: &|disk_id| keys.get(&disk_id).cloned(),
-            most_free: eggs_proto::MostFree::from_map(&process.memory.map),
+            topology: &eggs_proto::redundancy::Topology::from_map(&process.memory.map),
             weights: &eggs_shard::DiskWeights::ALL_FULL,
             entropy,
             origin,
@@ -340,6 +340,7 @@ impl World {
             BlockRequest::Write { facts, .. } | BlockRequest::Erase { facts, .. } => facts.disk_id,
             BlockRequest::WriteMany { orders } => orders[0].facts.disk_id,
             BlockRequest::Read { disk_id, .. }
+            | BlockRequest::ReadMany { disk_id, .. }
             | BlockRequest::Check { disk_id, .. }
             | BlockRequest::List { disk_id, .. }
             | BlockRequest::Locate { disk_id, .. }

@@ -10,6 +10,7 @@ use std::time::Instant;
 use eggs_proto::{ClientIdentity, DiskId, GroupId, NodeId, ShardId, TransactionId};
 use eggs_shard::leader::RequestTicket;
 
+use crate::cluster::ClusterShape;
 use crate::coverage::Coverage;
 use crate::disk::Disk;
 use crate::group::Group;
@@ -140,6 +141,7 @@ pub struct World {
     /// Groups with at least one request.
     pub groups: BTreeMap<GroupId, Group>,
     pub disks: BTreeMap<DiskId, Disk>,
+    pub(crate) shape: ClusterShape,
     /// Calls without a response.
     pub calls: BTreeMap<u64, Slot<Answer>>,
     /// Checks all committed commands, reads and answers.
@@ -175,6 +177,7 @@ impl World {
             processes: BTreeMap::new(),
             groups: BTreeMap::new(),
             disks: BTreeMap::new(),
+            shape: ClusterShape::FirstLevel,
             calls: BTreeMap::new(),
             oracle: Oracle::default(),
             coverage: Coverage::default(),

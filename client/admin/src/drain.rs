@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use eggs_client::Client;
-use eggs_proto::{ClusterMap, DiskId, DiskState, InodeId, ShardId, StorageClass};
+use eggs_proto::redundancy::Topology;
+use eggs_proto::{ClusterMap, DiskId, DiskState, InodeId, PolicySet, ShardId, StorageClass};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 
@@ -56,12 +57,12 @@ pub async fn preview_drain(client: &Client, disk: DiskId) -> AdminResult<Option<
         return Ok(None);
     };
     let capacity = DrainCapacity::new(&map, &[disk].into(), info.class);
-    let domains_needed = count_needed_domains(client).await?;
+    let needs = DrainNeeds::fetch(client, &map, &[disk].into(), info.class).await?;
     Ok(Some(DrainPreview {
         disk: DiskReport::new(info),
-        objection: capacity.objection(info.class, domains_needed),
+        objection: (capacity.objection(info.class, needs.domains)).or(needs.objection),
         capacity,
-        domains_needed,
+        domains_needed: needs.domains,
     }))
 }
 
@@ -84,8 +85,9 @@ pub async fn drain_disks(
         };
     }
     for class in classes.into_iter().filter(|_| !options.force) {
-        let needed = count_needed_domains(client).await?;
-        if let Some(objection) = DrainCapacity::new(&map, disks, class).objection(class, needed) {
+        let needs = DrainNeeds::fetch(client, &map, disks, class).await?;
+        let objection = DrainCapacity::new(&map, disks, class).objection(class, needs.domains);
+        if let Some(objection) = objection.or(needs.objection) {
             reject!("{objection}; nothing was changed (add --force to drain anyway)");
         }
     }
@@ -113,12 +115,42 @@ pub async fn drain_disks(
         .with_value("seconds", begin.elapsed().as_secs_f64()))
 }
 
-/// Returns the width of the widest erasure scheme in the root directory's policy.
-async fn count_needed_domains(client: &Client) -> AdminResult<usize> {
-    let policies = client.policies(InodeId::ROOT).await;
-    let policies = policies.context("read the policies of /")?;
-    let widths = policies.extent.rows.iter().map(|row| row.scheme.blocks());
-    Ok(widths.max().unwrap_or(1))
+/// What the policy of the root directory needs from the disks of a class that stay.
+struct DrainNeeds {
+    domains: usize,
+    /// Why enough failure domains do not suffice.
+    objection: Option<String>,
+}
+
+impl DrainNeeds {
+    /// If EggsFS chooses the schemes, files may get a narrower one that survives as much.
+    async fn fetch(
+        client: &Client,
+        map: &ClusterMap,
+        drained: &BTreeSet<DiskId>,
+        class: StorageClass,
+    ) -> AdminResult<Self> {
+        let before = client.policies(InodeId::ROOT).await;
+        let before = before.context("read the policies of /")?;
+        let mut left = map.clone();
+        left.disks.retain(|it| !drained.contains(&it.disk_id));
+        let topology = Topology::from_map(&left);
+        let after = PolicySet::resolve(before.all(), map.level, &topology);
+        let kept = if after.promise() < before.promise() {
+            &*before
+        } else {
+            &after
+        };
+        let sizes = kept.extent.rows.iter().map(|row| row.extent_bytes_max);
+        let forms = Vec::from_iter(sizes.map(|size| kept.plan_on_class(size, class).form()));
+        let unfit = forms
+            .iter()
+            .find(|it| !topology.of_class(class).can_hold(**it));
+        Ok(Self {
+            domains: forms.iter().map(|it| it.domains()).max().unwrap_or(1),
+            objection: unfit.map(|form| format!("too few {class} disks would remain for {form}")),
+        })
+    }
 }
 
 async fn count_files(client: &Client, disks: &BTreeSet<DiskId>) -> AdminResult<usize> {

@@ -23,6 +23,7 @@ pub mod format;
 pub mod fsck;
 mod outcome;
 pub mod recovery;
+pub mod redundancy;
 pub mod replicas;
 pub mod reports;
 mod requests;

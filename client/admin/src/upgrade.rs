@@ -5,7 +5,10 @@ use std::fmt::{self, Display};
 use eggs_client::{Client, ClientError, RunMode};
 use eggs_proto::registry::{GetUpgradeStatus, RaiseLevel};
 use eggs_proto::upgrade::{UpgradeStatus, UpgradeStep};
-use eggs_proto::{FeatureLevel, LEVELS, LevelRange, NodeId, Refusal};
+use eggs_proto::{
+    FeatureLevel, InodeId, LEVELS, LevelRange, NodeId, Policy, PolicyKind, PolicySet, Refusal,
+    SHARED_DOMAINS,
+};
 use serde::Serialize;
 
 use crate::error::{AdminError, AdminResult, ErrorContext as _, reject};
@@ -88,6 +91,11 @@ pub async fn finish_upgrade(
             }
         }
     }
+    if !report.level.permits(&SHARED_DOMAINS) && level.permits(&SHARED_DOMAINS) {
+        keep_default_schemes(client)
+            .await
+            .context("keep the schemes of /")?;
+    }
     match client.call_registry(RaiseLevel { level }).await {
         Err(ClientError::Refused(Refusal::Unsupported)) => reject!(
             "the upgrade is not finished: a process with an older version has started meanwhile; \
@@ -98,6 +106,21 @@ pub async fn finish_upgrade(
     let report = fetch_versions(client, &[]).await?;
     let result = Some("the upgrade is finished");
     Ok(UpgradeReport { result, ..report })
+}
+
+/// With [`SHARED_DOMAINS`], EggsFS chooses the schemes unless a policy lists them. So a cluster that
+/// has relied on the old default gets that as its policy.
+async fn keep_default_schemes(client: &Client) -> Result<(), ClientError> {
+    let root = client.directory_info(InodeId::ROOT).await?;
+    if root
+        .policies
+        .iter()
+        .any(|it| it.kind() == PolicyKind::Extent)
+    {
+        return Ok(());
+    }
+    let schemes = Policy::Extent(PolicySet::default().extent);
+    client.set_policy(InodeId::ROOT, schemes).await
 }
 
 impl UpgradeReport {

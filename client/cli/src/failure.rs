@@ -159,7 +159,9 @@ fn advice_for(error: &ClientError) -> &'static str {
             Refusal::NotEmpty => "; `eggscli rm -r` also removes its contents",
             Refusal::IsDirectory => "; give the path of a file",
             Refusal::NotDirectory => "; give the path of a directory",
-            Refusal::NoSpace { .. } => "; `eggscli status` shows the disks",
+            Refusal::NoSpace { .. } | Refusal::UnsafePlacement => {
+                "; `eggscli status` says which host needs a disk"
+            }
             Refusal::MetadataFull => "; `eggscli status` names the server; deleting still works",
             Refusal::QuotaExceeded => {
                 "; `eggscli quota show` shows the limit; delete files or raise it"

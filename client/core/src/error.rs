@@ -170,9 +170,12 @@ impl ClientError {
             | Self::Deadline { .. }
             | Self::TooFewBlocks { .. }
             | Self::UnknownDisk(_)
-            | Self::Refused(Refusal::Locked | Refusal::NoSpace { .. } | Refusal::MetadataFull) => {
-                true
-            }
+            | Self::Refused(
+                Refusal::Locked
+                | Refusal::NoSpace { .. }
+                | Refusal::UnsafePlacement
+                | Refusal::MetadataFull,
+            ) => true,
             Self::Block { refusal, .. } => {
                 matches!(refusal, BlockRefusal::Overloaded | BlockRefusal::NoSpace)
             }

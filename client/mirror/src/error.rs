@@ -266,6 +266,7 @@ impl MirrorSide {
                 source,
                 ClientError::Refused(
                     Refusal::NoSpace { .. }
+                        | Refusal::UnsafePlacement
                         | Refusal::MetadataFull
                         | Refusal::QuotaExceeded
                         | Refusal::TooManySnapshots

@@ -251,6 +251,9 @@ fn print_banner(layout: &ClusterLayout, current: &RunningCluster) {
         println!("  dashboard  http://{address}/");
     }
     println!("  logs       {}", layout.log_dir().display());
+    println!(
+        "All disks share one file system, on purpose: this cluster does not survive its loss."
+    );
     println!();
     println!("Try, in another shell:");
     let program = std::env::current_exe().unwrap_or_default();

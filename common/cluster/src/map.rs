@@ -14,10 +14,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use eggs_proto::redundancy::Topology;
 use eggs_proto::registry::{GetMap, RegistryReply};
 use eggs_proto::{
-    ClusterMap, DiskId, DiskInfo, DiskKey, DiskState, Epoch, GroupId, MapPart, MostFree,
-    NAMED_ENTRIES_MAX, ProcessRole,
+    ClusterMap, DiskId, DiskInfo, DiskKey, DiskState, Epoch, GroupId, MapPart, NAMED_ENTRIES_MAX,
+    ProcessRole,
 };
 use futures::future::BoxFuture;
 use tokio::time::Instant;
@@ -43,11 +44,16 @@ pub struct KnownCluster {
     pub map: Arc<ClusterMap>,
     /// Keys of the disks; empty unless the client fetches them.
     pub keys: Arc<BTreeMap<DiskId, DiskKey>>,
-    /// Free space of the emptiest disks.
-    pub most_free: MostFree,
+    /// Computed at its first use, because a client that only reads does not need it.
+    topology: Arc<std::sync::OnceLock<Topology>>,
 }
 
 impl KnownCluster {
+    /// The disks of the map by failure domain.
+    pub fn topology(&self) -> &Topology {
+        self.topology.get_or_init(|| Topology::from_map(&self.map))
+    }
+
     /// The disks in `map` whose keys the view lacks.
     fn missing_keys(&self, map: &ClusterMap) -> Vec<DiskId> {
         let disks = map.disks.iter().map(|info| info.disk_id);
@@ -121,7 +127,6 @@ impl MapCache {
 
     /// Replaces the map, unless the cached one has a newer epoch.
     fn store_map(&self, map: ClusterMap) {
-        let most_free = MostFree::from_map(&map);
         let map = Arc::new(map);
         self.current.rcu(|known| {
             if known.map.epoch > map.epoch {
@@ -130,7 +135,7 @@ impl MapCache {
             Arc::new(KnownCluster {
                 map: map.clone(),
                 keys: known.keys.clone(),
-                most_free,
+                topology: Arc::default(),
             })
         });
     }

@@ -30,6 +30,16 @@ pub enum StorageClass {
     Flash,
 }
 
+impl StorageClass {
+    /// The class that helps out if this one has too few disks.
+    pub const fn other(self) -> Self {
+        match self {
+            Self::Hdd => Self::Flash,
+            Self::Flash => Self::Hdd,
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ExtentLayout {
     pub scheme: Scheme,
@@ -52,13 +62,16 @@ pub struct CellPosition {
 
 impl ExtentLayout {
     /// The layout for `size` bytes with stripes of about `stripe_bytes`: as many stripes as fit,
-    /// cells just large enough. `size` must be at least 1.
+    /// or one less if that saves much padding, and cells just large enough. `size` must be at least 1.
     pub fn for_size(size: u64, scheme: Scheme, stripe_bytes: u32) -> Self {
         let stripes = (size / u64::from(stripe_bytes.max(1))).clamp(1, u64::from(STRIPES_MAX));
-        let per_cell = size
-            .max(1)
-            .div_ceil(stripes * u64::from(scheme.data.max(1)));
-        let pages = per_cell.div_ceil(PAGE_BYTES as u64);
+        let row_bytes = u64::from(scheme.data.max(1)) * PAGE_BYTES as u64;
+        let pages_of = |stripes: u64| size.max(1).div_ceil(stripes * row_bytes);
+        let rows = |stripes: u64| stripes * pages_of(stripes);
+        // Each cell is padded to whole pages. With slightly larger stripes, that may cost less.
+        let is_wasteful = stripes > 8 && rows(stripes) * row_bytes - size > size / 50;
+        let stripes = stripes - u64::from(is_wasteful && rows(stripes - 1) < rows(stripes));
+        let pages = pages_of(stripes);
         let cell_bytes = u32::try_from(pages * PAGE_BYTES as u64).unwrap_or(u32::MAX);
         Self {
             scheme,
@@ -141,12 +154,23 @@ impl BlockState {
 }
 
 impl ExtentBlock {
+    /// The number of different disks that these blocks name.
+    pub fn count_disks<'a>(blocks: impl IntoIterator<Item = &'a Self>) -> usize {
+        let disks = blocks.into_iter().map(|block| block.disk_id);
+        std::collections::BTreeSet::from_iter(disks).len()
+    }
+
     /// The disk of the block. [`DiskId::NOWHERE`] for a missing one.
     pub fn location(&self) -> DiskId {
         match self.state {
             BlockState::Pending | BlockState::Stored | BlockState::Damaged => self.disk_id,
             BlockState::Missing => DiskId::NOWHERE,
         }
+    }
+
+    /// The disk of the block, unless it is missing.
+    pub fn place(&self) -> Option<DiskId> {
+        (self.state != BlockState::Missing).then_some(self.disk_id)
     }
 
     /// The disk under which repair finds the block. [`DiskId::NOWHERE`] for a missing or

@@ -28,7 +28,7 @@ kinds! {
     VisitGarbage FilesOnDisk Usage Walk GetXattr ListXattrs Fsck Tree
     FsckTrees TestLock Owners ListSorted VisitVersionDirectories Catalog VisitCatalogs VisitSnapshots
     DescribeFrozen ListFrozen HeldSpace
-    Subdirectories ListImages HoldingFiles Settings
+    Subdirectories ListImages HoldingFiles Settings Policies Forms
 }
 
 kinds! {
@@ -45,7 +45,7 @@ kinds! {
 kinds! {
     BlockRequest:
     Write Read Erase Check List Report Damaged Locate Describe StoreForwards ReadForwards
-    WriteMany
+    WriteMany ReadMany
 }
 
 impl ShardRequest {
@@ -80,5 +80,5 @@ kinds! {
     BadProof NotCertified NoSpace Locked NeedsCoordinator Loop Forbidden Invalid Unsupported BadPolicy
     Changed NoVersion NoAttribute AttributesFull MetadataFull CrossDirectory TooManyLinks QuotaExceeded
     Denied ShortensRetention RetentionLocked CrossesRetention ReadOnly NoSnapshot SnapshotBusy
-    SnapshotName TooManySnapshots HasSnapshots CatalogHidden
+    SnapshotName TooManySnapshots HasSnapshots CatalogHidden UnsafePlacement
 }

@@ -59,8 +59,8 @@ pub const LEVELS: &[LevelChange] = &[
     },
     LevelChange {
         version: "0.4.0",
-        adds: "shards that clear set-id bits, protect the settings of directories, and hold \
-               replacements back for conditional requests",
+        adds: "erasure codes for small clusters, and shards that clear set-id bits, protect the \
+               settings of directories, and hold replacements back for conditional requests",
     },
 ];
 
@@ -97,6 +97,13 @@ pub const INHERITANCE_WITH_ACL: Feature = Feature {
 /// The holds of identities on snapshots have limits of their own.
 pub const HOLDS_OF_IDENTITIES: Feature = Feature {
     name: "holds of identities",
+    since: FeatureLevel(2),
+};
+
+/// Blocks of an extent may share a failure domain or a disk, and a policy may leave the scheme to
+/// EggsFS (ADR 126).
+pub const SHARED_DOMAINS: Feature = Feature {
+    name: "shared failure domains",
     since: FeatureLevel(2),
 };
 

@@ -41,11 +41,11 @@ mod map;
 mod map_changes;
 mod map_parts;
 mod messages;
-mod most_free;
 mod name;
 mod ownership;
 mod policy;
 mod quota;
+pub mod redundancy;
 mod refusal;
 pub mod retention;
 mod scheme;
@@ -88,7 +88,7 @@ pub use ids::*;
 pub use inode::{InodeId, InodeKind, NotAnInodeId};
 pub use level::{
     CLEARED_PRIVILEGES, Feature, FeatureLevel, HOLDS_OF_IDENTITIES, INHERITANCE_WITH_ACL,
-    KEPT_SETTINGS, LEVELED_COMMANDS, LEVELS, LevelChange, LevelRange, SHARED_TURNS,
+    KEPT_SETTINGS, LEVELED_COMMANDS, LEVELS, LevelChange, LevelRange, SHARED_DOMAINS, SHARED_TURNS,
 };
 pub use limits::*;
 pub use map::{ClusterMap, DiskInfo, DiskState, GroupInfo, NodeInfo};
@@ -98,7 +98,6 @@ pub use messages::{
     Malformed, UnexpectedReply, authority, block, cdc, decode, encode, encode_after, fsck, meta,
     recovery, registry, replicas, shard, sign_in, tree,
 };
-pub use most_free::MostFree;
 pub use name::{BadName, Name, NameHash};
 pub use ownership::{DirectoryUse, Ownership};
 pub use policy::{

@@ -118,6 +118,22 @@ impl ClusterMap {
         })
     }
 
+    /// Counts the failure domains that have a wanted disk, up to `most`. Decommissioned disks do
+    /// not count.
+    pub fn count_domains(&self, is_wanted: impl Fn(&DiskInfo) -> bool, most: usize) -> usize {
+        let mut seen = std::collections::BTreeSet::new();
+        let disks = self.disks.iter();
+        let disks = disks.filter(|info| info.state != DiskState::Decommissioned && is_wanted(info));
+        disks.filter(|it| seen.insert(it.domain)).take(most).count()
+    }
+
+    /// Names a failure domain for people, with its first block server: `fd2 (blocks2)`.
+    pub fn name_domain(&self, domain: FailureDomainId) -> String {
+        let disks = self.disks.iter().filter(|info| info.domain == domain);
+        let node = disks.map(|info| info.node).min();
+        node.map_or(domain.to_string(), |node| format!("{domain} ({node})"))
+    }
+
     pub fn disk(&self, id: DiskId) -> Option<&DiskInfo> {
         let at = self
             .disks

@@ -3,8 +3,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::redundancy::{
+    ExtentForm, FormRow, Losses, Placement, PlacementRule, RedundancyPolicy, Spread, Topology,
+    UsableSpace,
+};
 use crate::{
-    Attributes, BLOCK_BYTES_MAX, EXTENT_BYTES_MAX, INLINE_BYTES_MAX, Scheme, StorageClass, Time,
+    Attributes, BLOCK_BYTES_MAX, EXTENT_BYTES_MAX, FeatureLevel, INLINE_BYTES_MAX,
+    PARITY_BLOCKS_MAX, SHARED_DOMAINS, Scheme, StorageClass, Time,
 };
 
 /// How long old versions are kept. A version is removed when either limit is reached.
@@ -35,6 +40,7 @@ impl RetentionPolicy {
         policies.iter().find_map(|policy| match policy {
             Policy::Retention(policy) => Some(*policy),
             Policy::Extent(_)
+            | Policy::Redundancy(_)
             | Policy::Class(_)
             | Policy::Stripe(_)
             | Policy::Inline(_)
@@ -46,7 +52,7 @@ impl RetentionPolicy {
 }
 
 /// One row of the extent policy: extents up to this size use this scheme.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ExtentRow {
     /// Largest extent of this row, in bytes.
     pub extent_bytes_max: u64,
@@ -55,7 +61,7 @@ pub struct ExtentRow {
 
 /// Extent size → scheme; rows in ascending order. A file larger than the last row becomes several
 /// extents.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ExtentPolicy {
     /// At least one.
     pub rows: Vec<ExtentRow>,
@@ -151,6 +157,8 @@ pub enum Policy {
     /// Changes of published files.
     Edit(EditPolicy),
     Durability(DurabilityPolicy),
+    /// Of the same kind as `Extent`, so each replaces the other.
+    Redundancy(RedundancyPolicy),
 }
 
 /// Why a policy was refused.
@@ -169,7 +177,7 @@ impl Policy {
     pub const fn kind(&self) -> PolicyKind {
         match self {
             Self::Retention(_) => PolicyKind::Retention,
-            Self::Extent(_) => PolicyKind::Extent,
+            Self::Extent(_) | Self::Redundancy(_) => PolicyKind::Extent,
             Self::Class(_) => PolicyKind::Class,
             Self::Stripe(_) => PolicyKind::Stripe,
             Self::Inline(_) => PolicyKind::Inline,
@@ -188,6 +196,14 @@ impl Policy {
             | Self::Edit(_)
             | Self::Durability(_) => Ok(()),
             Self::Extent(policy) => policy.validate(),
+            Self::Redundancy(RedundancyPolicy::Listed { schemes, domains }) => {
+                check_range((*domains).into(), 1, u8::MAX.into()).and(schemes.validate())
+            }
+            Self::Redundancy(RedundancyPolicy::Survive { losses, .. }) => {
+                let failures = losses.unwrap_or_default().failures();
+                let is_possible = usize::from(failures) <= PARITY_BLOCKS_MAX;
+                is_possible.then_some(()).ok_or(BadPolicy::Scheme)
+            }
             Self::Stripe(policy) => {
                 check_range(u64::from(policy.stripe_bytes), 4096, EXTENT_BYTES_MAX)
             }
@@ -233,8 +249,13 @@ impl ExtentPolicy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicySet {
     pub retention: RetentionPolicy,
-    /// Scheme by size.
+    /// Scheme by size. If `redundancy` is set, these are the schemes that it has chosen.
     pub extent: ExtentPolicy,
+    #[serde(skip)]
+    pub redundancy: Option<RedundancyPolicy>,
+    /// Form by size. Empty if the cluster does not permit [`SHARED_DOMAINS`].
+    #[serde(skip)]
+    pub forms: Vec<FormRow>,
     /// Class by size.
     pub class: ClassPolicy,
     pub stripe: StripePolicy,
@@ -246,18 +267,75 @@ pub struct PolicySet {
     pub durability: DurabilityPolicy,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// How to store one extent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ExtentPlan {
     pub scheme: Scheme,
-    pub class: StorageClass,
+    pub placement: Placement,
+    /// See [`PlannedForm::interim`](crate::redundancy::PlannedForm::interim).
+    pub interim: Option<Scheme>,
     pub stripe_bytes: u32,
+}
+
+impl ExtentPlan {
+    pub const fn rule(&self) -> PlacementRule {
+        self.placement.to_rule(self.scheme)
+    }
+
+    pub const fn class(&self) -> StorageClass {
+        self.rule().class
+    }
+
+    pub const fn form(&self) -> ExtentForm {
+        ExtentForm {
+            scheme: self.scheme,
+            spread: self.rule().spread,
+        }
+    }
+
+    /// The same form on disks of this class.
+    #[must_use]
+    pub fn with_class(self, class: StorageClass) -> Self {
+        let placement = match self.placement {
+            Placement::Hdd | Placement::Flash => class.into(),
+            Placement::Ruled(rule) => Placement::Ruled(PlacementRule { class, ..rule }),
+        };
+        Self { placement, ..self }
+    }
+
+    /// Takes the other class if the planned one has too few disks, as a shard does.
+    #[must_use]
+    pub fn on_present_class(self, topology: &Topology) -> Self {
+        let (form, other) = (self.form(), self.class().other());
+        let places = |class| (topology.of_class(class)).places(form.spread.disks_per_domain());
+        let (own, others) = (places(self.class()), places(other));
+        let is_better = |needed: usize| own < needed && others >= needed;
+        match is_better(form.disks()) || is_better(self.scheme.blocks_min().min(form.disks())) {
+            true => self.with_class(other),
+            false => self,
+        }
+    }
+
+    /// The plan for the time of an outage, if this one has any.
+    pub fn to_interim(self) -> Option<Self> {
+        let spread = Spread::Interim;
+        Some(Self {
+            scheme: self.interim?,
+            placement: Placement::Ruled(PlacementRule {
+                spread,
+                ..self.rule()
+            }),
+            interim: None,
+            ..self
+        })
+    }
 }
 
 const MIB: u64 = 1 << 20;
 
 impl Default for PolicySet {
-    /// Survives the loss of any four failure domains, for files of all sizes. Small extents are
-    /// copies on flash. Deleted files can be restored for a day.
+    /// The defaults of 0.3.0. Files of all sizes survive the loss of any four failure domains. Small
+    /// extents are copies on flash. Deleted files can be restored for a day.
     fn default() -> Self {
         let row = |extent_bytes_max, data, parity| ExtentRow {
             extent_bytes_max,
@@ -272,6 +350,8 @@ impl Default for PolicySet {
             extent: ExtentPolicy {
                 rows: vec![row(64 << 10, 1, 4), row(MIB, 4, 4), row(20 * MIB, 10, 4)],
             },
+            redundancy: None,
+            forms: Vec::new(),
             class: ClassPolicy {
                 flash_bytes_max: MIB,
             },
@@ -289,11 +369,30 @@ impl Default for PolicySet {
 }
 
 impl PolicySet {
+    /// The effective policies in a cluster. Of each kind, the last one applies.
+    pub fn resolve(
+        policies: impl IntoIterator<Item = Policy>,
+        level: FeatureLevel,
+        topology: &Topology,
+    ) -> Self {
+        let permits_forms = level.permits(&SHARED_DOMAINS);
+        let mut set = Self {
+            redundancy: permits_forms.then(RedundancyPolicy::default),
+            ..Self::default()
+        };
+        policies.into_iter().for_each(|policy| set.set(policy));
+        if permits_forms || set.redundancy.is_some() {
+            set.choose_forms(topology);
+        }
+        set
+    }
+
     /// One policy of each kind.
     pub fn all(&self) -> [Policy; 8] {
         [
             Policy::Retention(self.retention),
-            Policy::Extent(self.extent.clone()),
+            (self.redundancy.clone())
+                .map_or_else(|| Policy::Extent(self.extent.clone()), Policy::Redundancy),
             Policy::Class(self.class),
             Policy::Stripe(self.stripe),
             Policy::Inline(self.inline),
@@ -303,10 +402,14 @@ impl PolicySet {
         ]
     }
 
+    /// Replaces the policy of one kind. Only [`Self::resolve`] chooses forms for it.
     pub fn set(&mut self, policy: Policy) {
         match policy {
             Policy::Retention(policy) => self.retention = policy,
-            Policy::Extent(policy) => self.extent = policy,
+            Policy::Extent(policy) => {
+                (self.extent, self.redundancy, self.forms) = (policy, None, Vec::new());
+            }
+            Policy::Redundancy(policy) => self.redundancy = Some(policy),
             Policy::Class(policy) => self.class = policy,
             Policy::Stripe(policy) => self.stripe = policy,
             Policy::Inline(policy) => self.inline = policy,
@@ -326,25 +429,68 @@ impl PolicySet {
 
     /// How to store an extent of `size` bytes.
     pub fn plan_extent(&self, size: u64) -> ExtentPlan {
-        let fallback = ExtentRow {
-            extent_bytes_max: MIB,
-            scheme: Scheme { data: 1, parity: 4 },
-        };
-        let rows = &self.extent.rows;
-        let row = rows
-            .iter()
-            .find(|row| size <= row.extent_bytes_max)
-            .or(rows.last());
-        let class = if size <= self.class.flash_bytes_max {
-            StorageClass::Flash
-        } else {
-            StorageClass::Hdd
-        };
-        ExtentPlan {
-            scheme: row.unwrap_or(&fallback).scheme,
-            class,
-            stripe_bytes: self.stripe.stripe_bytes,
+        match size <= self.class.flash_bytes_max {
+            true => self.plan_on_class(size, StorageClass::Flash),
+            false => self.plan_on_class(size, StorageClass::Hdd),
         }
+    }
+
+    /// How to store an extent of `size` bytes that belongs on this class.
+    pub fn plan_on_class(&self, size: u64, class: StorageClass) -> ExtentPlan {
+        let stripe_bytes = self.stripe.stripe_bytes;
+        let (forms, rows) = (&self.forms, &self.extent.rows);
+        let found = forms.iter().find(|row| size <= row.extent_bytes_max);
+        if let Some(planned) = found.or(forms.last()).map(|row| row.for_class(class)) {
+            return ExtentPlan {
+                scheme: planned.scheme,
+                placement: planned.placement(),
+                interim: planned.interim,
+                stripe_bytes,
+            };
+        }
+        let row = rows.iter().find(|row| size <= row.extent_bytes_max);
+        let copies = Scheme { data: 1, parity: 4 };
+        ExtentPlan {
+            scheme: row.or(rows.last()).map_or(copies, |row| row.scheme),
+            placement: class.into(),
+            interim: None,
+            stripe_bytes,
+        }
+    }
+
+    /// How the extents of large files are stored.
+    pub fn plan_largest(&self) -> ExtentPlan {
+        self.plan_extent(self.extent_bytes_max())
+    }
+
+    /// The plans of extents of all sizes. Some may be equal.
+    pub fn all_plans(&self) -> impl Iterator<Item = ExtentPlan> {
+        let ends = self.extent.rows.iter().map(|row| row.extent_bytes_max);
+        let sizes = ends.flat_map(|end| [end, end.saturating_add(1)]).chain([1]);
+        let sizes = sizes.filter(|size| *size <= self.extent_bytes_max());
+        sizes.map(|size| self.plan_extent(size))
+    }
+
+    /// What files of all sizes survive.
+    pub fn promise(&self) -> Losses {
+        let promises = self.all_plans().map(|plan| plan.form().promise());
+        promises.min().unwrap_or_default()
+    }
+
+    /// Says in words what files survive, and what that costs.
+    pub fn describe_redundancy(&self) -> String {
+        let survive = match self.promise() {
+            Losses::NONE => "do not survive the loss of a disk".to_owned(),
+            losses => format!("survive the loss of {losses}"),
+        };
+        let cost = self.plan_largest().form().cost();
+        format!("files {survive}; large ones take {cost:.2} times their size")
+    }
+
+    /// The space of a cluster for large files.
+    pub fn usable_space(&self, topology: &Topology) -> UsableSpace {
+        let plan = self.plan_largest().on_present_class(topology);
+        topology.usable_space(plan.class(), plan.form())
     }
 }
 
@@ -366,12 +512,9 @@ mod tests {
             if count == 0 {
                 continue;
             }
-            let ExtentPlan {
-                scheme,
-                class,
-                stripe_bytes,
-            } = policies.plan_extent(bytes);
-            let layout = ExtentLayout::for_size(bytes, scheme, stripe_bytes);
+            let plan = policies.plan_extent(bytes);
+            let (scheme, class) = (plan.scheme, plan.class());
+            let layout = ExtentLayout::for_size(bytes, scheme, plan.stripe_bytes);
             physical_bytes += count * layout.block_bytes() * scheme.blocks() as u64;
             parts.push(format!(
                 "{count} x {scheme} on {class}, {} stripes, cells of {} KiB",
@@ -402,7 +545,7 @@ mod tests {
             1 KB: in the metadata
             10 KB: 1 x 1+4 on FLASH, 1 stripes, cells of 12 KiB; 61440 bytes on disks, 614 %
             1 MB: 1 x 4+4 on FLASH, 1 stripes, cells of 248 KiB; 2031616 bytes on disks, 203 %
-            10 MB: 1 x 10+4 on HDD, 9 stripes, cells of 112 KiB; 14450688 bytes on disks, 144 %
+            10 MB: 1 x 10+4 on HDD, 8 stripes, cells of 124 KiB; 14221312 bytes on disks, 142 %
             1 GB: 47 x 10+4 on HDD, 20 stripes, cells of 104 KiB + 1 x 10+4 on HDD, 13 stripes, cells of 108 KiB; 1421615104 bytes on disks, 142 %
         "#]].assert_eq(&lines.concat());
     }

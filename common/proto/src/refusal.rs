@@ -72,7 +72,7 @@ pub enum Refusal {
     #[error("the writer has not yet proved that all blocks of the file are stored")]
     NotCertified,
     /// Too few healthy disks of the class in distinct failure domains.
-    #[error("no space: {healthy} failure domains can store a block, {needed} are needed")]
+    #[error("no space: {healthy} disks in suitable failure domains have room, {needed} are needed")]
     NoSpace {
         /// Failure domains that could take a block.
         healthy: u16,
@@ -153,6 +153,10 @@ pub enum Refusal {
     /// The directory has an ordinary entry `.snapshots`, which would hide its snapshots.
     #[error("the directory has an entry named .snapshots; rename that first")]
     CatalogHidden,
+    /// Disks are away, and an extent of this form would not survive the loss of a further failure
+    /// domain. Only for `Placement::Ruled`.
+    #[error("too many disks are away to store the file safely with its scheme")]
+    UnsafePlacement,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -227,7 +231,7 @@ impl Refusal {
             Self::NotTransient | Self::ReadOnly => errno::EROFS,
             Self::Expired | Self::Changed => errno::ESTALE,
             Self::BadExtent(_) | Self::BadProof { .. } | Self::NotCertified => errno::EIO,
-            Self::NoSpace { .. } => errno::ENOSPC,
+            Self::NoSpace { .. } | Self::UnsafePlacement => errno::ENOSPC,
             Self::Locked | Self::SnapshotBusy => errno::EBUSY,
             Self::Loop | Self::SnapshotName | Self::Invalid(_) | Self::BadPolicy(_) => {
                 errno::EINVAL

@@ -37,7 +37,8 @@ impl Scheme {
         self.data as usize + self.parity as usize
     }
 
-    /// Fewest blocks for a degraded write: one more than a reader needs, unless there is no parity.
+    /// Fewest blocks for a degraded write, each on another disk: one more than a reader needs,
+    /// unless there is no parity.
     pub const fn blocks_min(self) -> usize {
         self.data as usize + if self.parity > 0 { 1 } else { 0 }
     }

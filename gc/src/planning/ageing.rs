@@ -3,7 +3,7 @@
 use eggs_proto::shard::ChangeCounts;
 use eggs_proto::{ClusterMap, Extent, ExtentBody, FileTime, StorageClass, Time};
 
-use super::repair::{batch_for, free_domains, on_flash};
+use super::repair::{batch_for, count_placeable, on_flash, takes_block};
 
 /// Old files leave one part in so many of a hard disk to writers and repair.
 pub(super) const HEADROOM_PARTS: u64 = 20;
@@ -62,11 +62,12 @@ impl AgeingStep {
             return Self::Done;
         };
         if *class == StorageClass::Flash {
-            let domains = free_domains(map, StorageClass::Hdd, |disk| {
-                layout.block_bytes() + disk.capacity_bytes / HEADROOM_PARTS
-            })
-            .take(blocks.len());
-            return if domains.count() == blocks.len() {
+            let all = Vec::from_iter((0..).take(blocks.len()));
+            let places = count_placeable(map, extent, &all, |disk| {
+                let bytes = layout.block_bytes() + disk.capacity_bytes / HEADROOM_PARTS;
+                takes_block(disk, StorageClass::Hdd, bytes)
+            });
+            return if places == blocks.len() {
                 Self::Assign
             } else {
                 Self::NoRoom

@@ -6,9 +6,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use eggs_proto::{
-    ClusterMap, DiskId, DiskInfo, DiskState, ExtentBlock, FailureDomainId, StorageClass,
-};
+use eggs_proto::{ClusterMap, DiskId, DiskInfo, DiskState, Extent, StorageClass};
+
+use super::repair::{count_placeable, positions_on};
 
 /// A disk gives blocks away if it is fuller than the average by this fraction of its size.
 const TOLERANCE: f64 = 0.05;
@@ -20,8 +20,8 @@ pub struct BalancePlan {
     pub excess: BTreeMap<DiskId, u64>,
     /// Disks that take no blocks because they are fuller than the average. The fullest comes first.
     pub avoid: Vec<DiskId>,
-    /// The failure domains of all other disks.
-    receiving: BTreeSet<FailureDomainId>,
+    /// All other disks.
+    receiving: BTreeSet<DiskId>,
 }
 
 impl BalancePlan {
@@ -37,7 +37,7 @@ impl BalancePlan {
         let mut plan = Self::default();
         for disk in disks {
             if excess(disk) < 0.0 {
-                plan.receiving.insert(disk.domain);
+                plan.receiving.insert(disk.disk_id);
             } else {
                 plan.avoid.push(disk.disk_id);
             }
@@ -48,26 +48,23 @@ impl BalancePlan {
         plan
     }
 
-    /// The position of the block on `source`, if an emptier disk may take it: one whose failure
-    /// domain has no other block of the extent.
-    pub fn movable_block(
-        &self,
-        map: &ClusterMap,
-        blocks: &[ExtentBlock],
-        source: DiskId,
-    ) -> Option<u8> {
-        let index = blocks.iter().position(|block| block.location() == source)?;
-        let others = blocks.iter().filter(|block| block.disk_id != source);
-        let occupied = others.filter_map(|block| Some(map.disk(block.location())?.domain));
-        u8::try_from(index)
-            .ok()
-            .filter(|_| !self.receiving.is_subset(&occupied.collect()))
+    /// The positions of an extent's blocks on `source`, if an emptier disk may take them.
+    pub fn movable_blocks(&self, map: &ClusterMap, extent: &Extent, source: DiskId) -> Vec<u8> {
+        let indexes = positions_on(extent, source);
+        let receives = |info: &DiskInfo| self.receiving.contains(&info.disk_id);
+        match !indexes.is_empty() && count_placeable(map, extent, &indexes, receives) > 0 {
+            true => indexes,
+            false => Vec::new(),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{BlockId, BlockState, Checksum, NodeId, ProcessRole, Time};
+    use eggs_proto::{
+        BlockId, BlockState, Checksum, ExtentBlock, ExtentBody, ExtentLayout, FailureDomainId,
+        NodeId, ProcessRole, Scheme, Time,
+    };
 
     use super::*;
 
@@ -109,7 +106,15 @@ mod tests {
             checksum: Checksum(0),
             state: BlockState::Stored,
         };
-        let movable = |on: [u64; 2]| plan.movable_block(&map, &on.map(block), DiskId(2));
+        let movable = |on: [u64; 2]| {
+            let body = ExtentBody::Blocks {
+                class: StorageClass::Hdd,
+                layout: ExtentLayout::for_size(1, Scheme { data: 1, parity: 1 }, 1),
+                blocks: on.map(block).into(),
+            };
+            let extent = Extent::whole(0, 1, body);
+            plan.movable_blocks(&map, &extent, DiskId(2)).pop()
+        };
         assert_eq!(movable([1, 2]), Some(1));
         assert_eq!(movable([2, 3]), None, "the only emptier domain has a block");
         assert_eq!(movable([1, 3]), None);

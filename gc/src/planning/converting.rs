@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use eggs_client::maintenance::OutdatedExtent;
 use eggs_proto::conversion::{ConversionPart, ConversionRequest};
+use eggs_proto::redundancy::Occupancy;
 use eggs_proto::{ClusterMap, NodeId, PLACEMENT_SLACK_BYTES, ShardId};
 
 use super::ageing::HEADROOM_PARTS;
 use super::is_shard_of;
-use super::repair::free_domains;
+use super::repair::takes_block;
 
 /// The pause after a round, and the first pause after a round that is stuck.
 const REST_MIN: Duration = Duration::from_secs(3);
@@ -28,20 +29,26 @@ pub fn conversion_parts(
 /// Why an extent cannot be converted now; `None` if it can. The shard checks the room again.
 pub fn conversion_obstacle(map: &ClusterMap, outdated: &OutdatedExtent) -> Option<String> {
     let (layout, plan) = (outdated.layout(), outdated.plan);
-    let (scheme, class, needed) = (plan.scheme, plan.class, plan.scheme.blocks());
+    let (form, class) = (plan.form(), plan.class());
+    let (scheme, needed) = (form.scheme, form.disks());
     if !layout.fits_size(outdated.extent.size) {
         return Some(format!(
             "an extent is too large for {scheme}: copy the file, and rename the copy over it"
         ));
     }
-    let domains = free_domains(map, class, |disk| {
-        layout.block_bytes() + PLACEMENT_SLACK_BYTES.max(disk.capacity_bytes / HEADROOM_PARTS)
+    let disks = map.disks.iter().filter(|disk| {
+        let headroom = PLACEMENT_SLACK_BYTES.max(disk.capacity_bytes / HEADROOM_PARTS);
+        takes_block(disk, class, layout.block_bytes() + headroom)
     });
-    let found = domains.take(needed).count();
+    let found = Occupancy::empty(form.spread).count_places(disks, needed);
+    let places = match form.spread.disks_per_domain() {
+        1 => "failure domains",
+        _ => "disks",
+    };
     (found < needed).then(|| {
         format!(
-            "{scheme} needs {needed} failure domains with room on {class}, and {found} have it: \
-             see `eggscli disk list`"
+            "{scheme} needs {needed} {places} with room on {class}, and {found} have it: see \
+             `eggscli disk list`"
         )
     })
 }
@@ -86,10 +93,14 @@ mod tests {
         let (offset, body) = (0, ExtentBody::Hole);
         let outdated = OutdatedExtent {
             extent: Extent::whole(offset, size, body),
-            stored: (scheme, StorageClass::Flash),
+            stored: eggs_client::maintenance::StoredForm {
+                form: eggs_proto::redundancy::ExtentForm::apart(scheme),
+                class: StorageClass::Flash,
+            },
             plan: ExtentPlan {
                 scheme,
-                class,
+                placement: class.into(),
+                interim: None,
                 stripe_bytes: 1 << 20,
             },
         };

@@ -25,12 +25,12 @@ pub use expiries::{
 pub use progress::{ProgressHistory, WorkSample};
 pub use repair::{
     LostDisks, RepairTraffic, abandoned_disks, are_too_many_silent, blocks_of, explain_no_room,
-    next_batch,
+    next_batch, reform_cause,
 };
 pub use reported::{RecentAttempts, ReportedExtent, ServerProbes};
 pub use schedule::{PassFacts, PassSchedule};
 pub use snapshot_schedule::{SchedulePlan, ScheduleStep, is_double, scheduled_name};
 pub use snapshots::{KnownSchedules, SnapshotMemory, SnapshotScope};
-pub use spreading::crowded_block;
+pub use spreading::crowded_blocks;
 pub use versions::{CollectSteps, DueVersion, VersionPlan};
 pub use visit::{ShardMemory, VisitScope};

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use eggs_client::maintenance::ReformCause;
 use eggs_machine::bugs::{Bug, planted};
+use eggs_proto::redundancy::{Occupancy, Spread, StoredBlocks};
 use eggs_proto::trouble::RepairWait;
 use eggs_proto::{
     ClusterMap, DiskId, DiskInfo, DiskState, Extent, ExtentBlock, ExtentBody, FailureDomainId,
@@ -18,6 +20,8 @@ const SILENT_SHARE_MAX: f64 = 3.0;
 const ANSWERS_MS_MAX: u64 = 30_000;
 /// Most bytes of blocks in memory for one extent, unless a single block is larger.
 const BATCH_BYTES_MAX: u64 = 64 << 20;
+/// Most free disks that are looked at for one extent. A large cluster has a million.
+const FREE_DISKS_MAX: usize = 1024;
 
 /// Disks whose blocks have to be repaired elsewhere: decommissioned ones, and those silent for
 /// longer than `grace`.
@@ -58,18 +62,53 @@ pub fn are_too_many_silent(map: &ClusterMap, grace: Duration) -> bool {
 
 /// Tells why [`next_batch`] is empty, or why the shard has found no disk.
 pub fn explain_no_room(map: &ClusterMap, extent: &Extent, lost: &[u8]) -> RepairWait {
-    let ExtentBody::Blocks { class, blocks, .. } = &extent.body else {
+    let ExtentBody::Blocks { class, .. } = &extent.body else {
         return RepairWait::NoSpace;
     };
-    let kept = (0u8..)
-        .zip(blocks)
-        .filter(|(index, _)| !lost.contains(index));
-    let used =
-        BTreeSet::from_iter(kept.filter_map(|(_, block)| Some(map.disk(block.location())?.domain)));
-    match free_domains(map, *class, |_| 0).any(|domain| !used.contains(&domain)) {
-        true => RepairWait::NoSpace,
-        false => RepairWait::NoDomain,
+    match count_placeable(map, extent, lost, |info| takes_block(info, *class, 0)) {
+        0 => RepairWait::NoDomain,
+        _ => RepairWait::NoSpace,
     }
+}
+
+/// Tells why repair alone may never complete an extent.
+pub fn reform_cause(map: &ClusterMap, extent: &Extent, lost: &[u8]) -> Option<ReformCause> {
+    let ExtentBody::Blocks { class, .. } = &extent.body else {
+        return None;
+    };
+    let places = count_placeable(map, extent, lost, |info| takes_block(info, *class, 0));
+    ReformCause::of_extent(extent, places == lost.len())
+}
+
+/// How many of the blocks at `leaving` have a place on the disks that fit.
+pub(super) fn count_placeable(
+    map: &ClusterMap,
+    extent: &Extent,
+    leaving: &[u8],
+    fits: impl Fn(&DiskInfo) -> bool,
+) -> usize {
+    let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
+        return 0;
+    };
+    let occupancy = Occupancy::of_staying(map, layout.scheme, blocks, leaving);
+    let places = occupancy.count_places(map.disks.iter().filter(|it| fits(it)), leaving.len());
+    if Spread::of_blocks(map, layout.scheme, blocks, &[]) != Spread::DataTogether {
+        return places;
+    }
+    // Data blocks need one place for all, and none if they can join one that stays.
+    let data = (0..layout.scheme.data).zip(blocks);
+    let (moving, staying): (Vec<_>, Vec<_>) = data.partition(|(at, _)| leaving.contains(at));
+    let mut homes = staying.iter().filter_map(|(_, it)| map.disk(it.location()));
+    let placeable = match homes.any(fits) {
+        true => places + moving.len(),
+        false if places > 0 => places + moving.len().saturating_sub(1),
+        false => 0,
+    };
+    placeable.min(leaving.len())
+}
+
+pub(super) fn takes_block(info: &DiskInfo, class: StorageClass, bytes: u64) -> bool {
+    info.class == class && info.state.takes_writes() && info.available_bytes >= bytes
 }
 
 fn disk_ids<'a>(infos: impl Iterator<Item = &'a DiskInfo>) -> BTreeSet<DiskId> {
@@ -122,16 +161,17 @@ impl LostDisks {
         repair_lists(extent, lost).min_by_key(|disk_id| (self.leaving.contains(disk_id), *disk_id))
     }
 
-    /// How many more blocks an extent can lose. `None` if it has lost none.
-    pub fn margin(&self, extent: &Extent) -> Option<u8> {
+    /// How many more failure domains an extent can lose. `None` if it has lost no block.
+    pub fn margin(&self, map: &ClusterMap, extent: &Extent) -> Option<u8> {
         let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
             return None;
         };
-        let gone = blocks
-            .iter()
-            .filter(|block| self.gone.contains(&block.repair_list()));
-        let gone = u8::try_from(gone.count()).unwrap_or(u8::MAX);
-        (gone > 0).then(|| layout.scheme.parity.saturating_sub(gone))
+        let is_gone = |block: &&ExtentBlock| self.gone.contains(&block.repair_list());
+        blocks.iter().find(is_gone)?;
+        let kept = blocks.iter().filter(|block| !is_gone(block));
+        let kept = kept.filter_map(|block| map.disk(block.disk_id));
+        let tolerance = StoredBlocks::on_disks(layout.scheme.data, kept).tolerance();
+        Some(tolerance.map_or(0, |losses| losses.domains))
     }
 
     /// Returns true if an extent lost blocks on several disks that are gone.
@@ -181,21 +221,11 @@ pub fn blocks_of(extent: &Extent) -> &[ExtentBlock] {
     }
 }
 
-/// Each failure domain in which a disk of this class has the bytes that it needs.
-pub(super) fn free_domains(
-    map: &ClusterMap,
-    class: StorageClass,
-    needs: impl Fn(&DiskInfo) -> u64,
-) -> impl Iterator<Item = FailureDomainId> {
-    let takes = move |info: &&DiskInfo| {
-        info.class == class && info.state.takes_writes() && info.available_bytes >= needs(info)
-    };
-    let mut seen = BTreeSet::new();
-    map.disks
-        .iter()
-        .filter(takes)
-        .map(|info| info.domain)
-        .filter(move |domain| seen.insert(*domain))
+/// Positions of an extent's blocks on a disk.
+pub(super) fn positions_on(extent: &Extent, disk_id: DiskId) -> Vec<u8> {
+    let numbered = (0u8..).zip(blocks_of(extent));
+    let on_disk = numbered.filter(|(_, block)| block.location() == disk_id);
+    on_disk.map(|(index, _)| index).collect()
 }
 
 /// The lost blocks to repair at once: those with space elsewhere, within the limits of a batch. The
@@ -233,20 +263,21 @@ pub(super) fn batch_for(
     let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
         return Vec::new();
     };
-    let kept = (0u8..)
-        .zip(blocks)
-        .filter(|(index, _)| !lost.contains(index));
-    let occupied: BTreeSet<FailureDomainId> = kept
-        .filter_map(|(_, block)| Some(map.disk(block.location())?.domain))
-        .collect();
-    let free: BTreeSet<_> = free_domains(map, class, |_| layout.block_bytes())
-        .filter(|domain| !occupied.contains(domain))
-        .take(2 * REPAIR_BLOCKS_MAX) // enough for any batch, and a large cluster has a million disks
-        .collect();
+    let fits = |info: &DiskInfo| takes_block(info, class, layout.block_bytes());
     let in_memory = BATCH_BYTES_MAX / layout.block_bytes().max(1);
     let in_memory = usize::try_from(in_memory).unwrap_or(usize::MAX).max(1);
-    let most = free.len().min(in_memory).min(REPAIR_BLOCKS_MAX);
+    let most = count_placeable(map, extent, lost, fits);
+    let most = most.min(in_memory).min(REPAIR_BLOCKS_MAX);
+    if most >= lost.len() {
+        return lost.to_vec();
+    }
     // A block may return to its own failure domain, but not move to that of another lost block.
+    let occupancy = Occupancy::of_staying(map, layout.scheme, blocks, lost);
+    let free = map
+        .disks
+        .iter()
+        .filter(|it| fits(it) && occupancy.admits(it));
+    let free = BTreeSet::from_iter(free.take(FREE_DISKS_MAX).map(|info| info.domain));
     let own_is_free = |index: &u8| {
         let block = blocks.get(usize::from(*index));
         let own = block.and_then(|block| map.disk(block.location()));

@@ -1,16 +1,21 @@
-//! Decides which block has to move after a disk has changed its failure domain.
+//! Decides which blocks have to move after a disk has changed its failure domain.
 
-use eggs_proto::{ClusterMap, DiskId, Extent};
+use eggs_proto::redundancy::{Occupancy, Spread};
+use eggs_proto::{ClusterMap, DiskId, Extent, ExtentBody};
 
-use super::blocks_of;
+use super::repair::positions_on;
 
-/// The position of an extent's block on `moved`, if another block shares its failure domain.
-pub fn crowded_block(map: &ClusterMap, extent: &Extent, moved: DiskId) -> Option<u8> {
-    let domain = map.disk(moved)?.domain;
-    let disks = blocks_of(extent).iter().map(|block| block.location());
-    let is_neighbour =
-        |disk_id| disk_id != moved && map.disk(disk_id).is_some_and(|info| info.domain == domain);
-    let index = disks.clone().position(|disk_id| disk_id == moved)?;
-    let index = u8::try_from(index).ok();
-    index.filter(|_| disks.clone().any(is_neighbour))
+/// The positions of an extent's blocks on `moved`, if its failure domain has too many now.
+pub fn crowded_blocks(map: &ClusterMap, extent: &Extent, moved: DiskId) -> Vec<u8> {
+    let (ExtentBody::Blocks { layout, blocks, .. }, Some(own)) = (&extent.body, map.disk(moved))
+    else {
+        return Vec::new();
+    };
+    let mut occupancy = Occupancy::empty(Spread::of_blocks(map, layout.scheme, blocks, &[moved]));
+    let others = blocks.iter().filter(|block| block.location() != moved);
+    (others.filter_map(|block| map.disk(block.location()))).for_each(|info| occupancy.add(info));
+    match occupancy.admits(own) {
+        true => Vec::new(),
+        false => positions_on(extent, moved),
+    }
 }

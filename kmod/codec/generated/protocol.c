@@ -372,10 +372,56 @@ void wire_put_storage_class(struct eggs_writer *w, const struct wire_storage_cla
 	}
 }
 
+void wire_put_spread(struct eggs_writer *w, const struct wire_spread *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_spread_is_per_domain:
+		eggs_put_u8(w, v->per_domain);
+		break;
+	case wire_spread_is_data_together:
+		break;
+	case wire_spread_is_interim:
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
 void wire_put_scheme(struct eggs_writer *w, const struct wire_scheme *v)
 {
 	eggs_put_u8(w, v->data);
 	eggs_put_u8(w, v->parity);
+}
+
+void wire_put_extent_form(struct eggs_writer *w, const struct wire_extent_form *v)
+{
+	wire_put_scheme(w, &v->scheme);
+	wire_put_spread(w, &v->spread);
+}
+
+void wire_put_placement_rule(struct eggs_writer *w, const struct wire_placement_rule *v)
+{
+	wire_put_storage_class(w, &v->class);
+	wire_put_spread(w, &v->spread);
+	wire_put_extent_form(w, &v->largest);
+	eggs_put_u8(w, v->is_listed);
+}
+
+void wire_put_placement(struct eggs_writer *w, const struct wire_placement *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_placement_is_hdd:
+		break;
+	case wire_placement_is_flash:
+		break;
+	case wire_placement_is_ruled:
+		wire_put_placement_rule(w, &v->ruled);
+		break;
+	default:
+		w->bad = true;
+	}
 }
 
 void wire_put_extent_layout(struct eggs_writer *w, const struct wire_extent_layout *v)
@@ -395,7 +441,7 @@ void wire_put_list_u64(struct eggs_writer *w, const struct wire_list_u64 *v)
 void wire_put_new_extent(struct eggs_writer *w, const struct wire_new_extent *v)
 {
 	eggs_put_int(w, v->size);
-	wire_put_storage_class(w, &v->class);
+	wire_put_placement(w, &v->placement);
 	wire_put_extent_layout(w, &v->layout);
 	wire_put_list_u64(w, &v->checksums);
 	wire_put_list_u64(w, &v->exclude);
@@ -1512,6 +1558,59 @@ void wire_get_durability_policy(struct eggs_reader *r, struct wire_durability_po
 	}
 }
 
+void wire_get_losses(struct eggs_reader *r, struct wire_losses *v)
+{
+	v->domains = eggs_get_u8(r);
+	v->disks = eggs_get_u8(r);
+}
+
+void wire_get_option_losses(struct eggs_reader *r, struct wire_option_losses *v)
+{
+	v->is_some = eggs_get_bool(r);
+	if (v->is_some)
+		wire_get_losses(r, &v->value);
+}
+
+void wire_get_small_files(struct eggs_reader *r, struct wire_small_files *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_small_files_is_fast:
+		break;
+	case wire_small_files_is_compact:
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_redundancy_policy_survive(struct eggs_reader *r, struct wire_redundancy_policy_survive *v)
+{
+	wire_get_option_losses(r, &v->losses);
+	wire_get_small_files(r, &v->small_files);
+}
+
+void wire_get_redundancy_policy_listed(struct eggs_reader *r, struct wire_redundancy_policy_listed *v)
+{
+	wire_get_extent_policy(r, &v->schemes);
+	v->domains = eggs_get_u8(r);
+}
+
+void wire_get_redundancy_policy(struct eggs_reader *r, struct wire_redundancy_policy *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_redundancy_policy_is_survive:
+		wire_get_redundancy_policy_survive(r, &v->survive);
+		break;
+	case wire_redundancy_policy_is_listed:
+		wire_get_redundancy_policy_listed(r, &v->listed);
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
 void wire_get_policy(struct eggs_reader *r, struct wire_policy *v)
 {
 	v->kind = eggs_get_int(r, 32);
@@ -1539,6 +1638,9 @@ void wire_get_policy(struct eggs_reader *r, struct wire_policy *v)
 		break;
 	case wire_policy_is_durability:
 		wire_get_durability_policy(r, &v->durability);
+		break;
+	case wire_policy_is_redundancy:
+		wire_get_redundancy_policy(r, &v->redundancy);
 		break;
 	default:
 		eggs_reader_fail(r);
@@ -1903,6 +2005,8 @@ int wire_refusal_errno(u32 refusal)
 		return 39;
 	case wire_refusal_is_catalog_hidden:
 		return 17;
+	case wire_refusal_is_unsafe_placement:
+		return 28;
 	default:
 		return EIO;
 	}

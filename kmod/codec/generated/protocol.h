@@ -170,6 +170,7 @@ enum {
 	wire_block_request_is_store_forwards = 9,
 	wire_block_request_is_read_forwards = 10,
 	wire_block_request_is_write_many = 11,
+	wire_block_request_is_read_many = 12,
 };
 
 struct wire_block_request {
@@ -410,6 +411,8 @@ enum {
 	wire_shard_query_is_list_images = 30,
 	wire_shard_query_is_holding_files = 31,
 	wire_shard_query_is_settings = 32,
+	wire_shard_query_is_policies = 33,
+	wire_shard_query_is_forms = 34,
 };
 
 struct wire_shard_query {
@@ -454,11 +457,53 @@ struct wire_storage_class {
 };
 void wire_put_storage_class(struct eggs_writer *w, const struct wire_storage_class *v);
 
+enum {
+	wire_spread_is_per_domain = 0,
+	wire_spread_is_data_together = 1,
+	wire_spread_is_interim = 2,
+};
+
+struct wire_spread {
+	u32 kind;
+	union {
+		u8 per_domain;
+	};
+};
+void wire_put_spread(struct eggs_writer *w, const struct wire_spread *v);
+
 struct wire_scheme {
 	u8 data;
 	u8 parity;
 };
 void wire_put_scheme(struct eggs_writer *w, const struct wire_scheme *v);
+
+struct wire_extent_form {
+	struct wire_scheme scheme;
+	struct wire_spread spread;
+};
+void wire_put_extent_form(struct eggs_writer *w, const struct wire_extent_form *v);
+
+struct wire_placement_rule {
+	struct wire_storage_class class;
+	struct wire_spread spread;
+	struct wire_extent_form largest;
+	bool is_listed;
+};
+void wire_put_placement_rule(struct eggs_writer *w, const struct wire_placement_rule *v);
+
+enum {
+	wire_placement_is_hdd = 0,
+	wire_placement_is_flash = 1,
+	wire_placement_is_ruled = 2,
+};
+
+struct wire_placement {
+	u32 kind;
+	union {
+		struct wire_placement_rule ruled;
+	};
+};
+void wire_put_placement(struct eggs_writer *w, const struct wire_placement *v);
 
 struct wire_extent_layout {
 	struct wire_scheme scheme;
@@ -475,7 +520,7 @@ void wire_put_list_u64(struct eggs_writer *w, const struct wire_list_u64 *v);
 
 struct wire_new_extent {
 	u64 size;
-	struct wire_storage_class class;
+	struct wire_placement placement;
 	struct wire_extent_layout layout;
 	struct wire_list_u64 checksums;
 	struct wire_list_u64 exclude;
@@ -1026,6 +1071,7 @@ enum {
 	wire_shard_change_is_trace_ancestors = 76,
 	wire_shard_change_is_delegate = 77,
 	wire_shard_change_is_preallocate = 78,
+	wire_shard_change_is_restart_extent = 79,
 };
 
 struct wire_shard_change {
@@ -1476,6 +1522,54 @@ struct wire_durability_policy {
 };
 void wire_get_durability_policy(struct eggs_reader *r, struct wire_durability_policy *v);
 
+struct wire_losses {
+	u8 domains;
+	u8 disks;
+};
+void wire_get_losses(struct eggs_reader *r, struct wire_losses *v);
+
+struct wire_option_losses {
+	bool is_some;
+	struct wire_losses value;
+};
+void wire_get_option_losses(struct eggs_reader *r, struct wire_option_losses *v);
+
+enum {
+	wire_small_files_is_fast = 0,
+	wire_small_files_is_compact = 1,
+};
+
+struct wire_small_files {
+	u32 kind;
+};
+void wire_get_small_files(struct eggs_reader *r, struct wire_small_files *v);
+
+struct wire_redundancy_policy_survive {
+	struct wire_option_losses losses;
+	struct wire_small_files small_files;
+};
+void wire_get_redundancy_policy_survive(struct eggs_reader *r, struct wire_redundancy_policy_survive *v);
+
+struct wire_redundancy_policy_listed {
+	struct wire_extent_policy schemes;
+	u8 domains;
+};
+void wire_get_redundancy_policy_listed(struct eggs_reader *r, struct wire_redundancy_policy_listed *v);
+
+enum {
+	wire_redundancy_policy_is_survive = 0,
+	wire_redundancy_policy_is_listed = 1,
+};
+
+struct wire_redundancy_policy {
+	u32 kind;
+	union {
+		struct wire_redundancy_policy_survive survive;
+		struct wire_redundancy_policy_listed listed;
+	};
+};
+void wire_get_redundancy_policy(struct eggs_reader *r, struct wire_redundancy_policy *v);
+
 enum {
 	wire_policy_is_retention = 0,
 	wire_policy_is_extent = 1,
@@ -1485,6 +1579,7 @@ enum {
 	wire_policy_is_age = 5,
 	wire_policy_is_edit = 6,
 	wire_policy_is_durability = 7,
+	wire_policy_is_redundancy = 8,
 };
 
 struct wire_policy {
@@ -1498,6 +1593,7 @@ struct wire_policy {
 		struct wire_age_policy age;
 		struct wire_edit_policy edit;
 		struct wire_durability_policy durability;
+		struct wire_redundancy_policy redundancy;
 	};
 };
 void wire_get_policy(struct eggs_reader *r, struct wire_policy *v);
@@ -1648,6 +1744,7 @@ enum {
 	wire_shard_reply_is_holding_files = 50,
 	wire_shard_reply_is_settled = 51,
 	wire_shard_reply_is_settings = 52,
+	wire_shard_reply_is_forms = 53,
 };
 
 struct wire_shard_reply {
@@ -1771,6 +1868,7 @@ enum {
 	wire_refusal_is_too_many_snapshots = 36,
 	wire_refusal_is_has_snapshots = 37,
 	wire_refusal_is_catalog_hidden = 38,
+	wire_refusal_is_unsafe_placement = 39,
 };
 int wire_refusal_errno(u32 refusal);
 

@@ -41,7 +41,7 @@ impl ShardCommand {
     pub const fn is_short_of_space(&self) -> bool {
         matches!(
             self.decision,
-            LeaderDecision::Refused(Refusal::NoSpace { .. })
+            LeaderDecision::Refused(Refusal::NoSpace { .. } | Refusal::UnsafePlacement)
         )
     }
 }

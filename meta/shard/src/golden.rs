@@ -40,6 +40,13 @@ const RECOUNT_ON: ShardFix = ShardFix::Recount {
 fn everything() -> Bench {
     let mut bench = Bench::new();
     bench.allow_dangling_directories();
+    bench.scripted_disks = &[
+        [6, 8, 14, 9, 12, 4],
+        [13, 12, 6, 8, 15, 9],
+        [5, 1, 10, 2, 16, 9],
+        [2, 15, 6, 13, 12, 16],
+        [7, 12, 15, 9, 14, 3],
+    ];
     snapshots(&mut bench);
     files(&mut bench);
     versions(&mut bench);

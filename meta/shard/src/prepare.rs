@@ -7,19 +7,18 @@
 //! On a new leader, the state may be older than the log. `apply` then compares the decision with
 //! the current state, and answers `Locked` (ask again) if they differ.
 
-use std::collections::BTreeSet;
-
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
+use eggs_proto::redundancy::{ExtentForm, Placement, Spread, Topology};
 use eggs_proto::shard::{NewExtent, ShardChange};
 use eggs_proto::{
     ClusterMap, Cookie, DiskId, DiskKey, EXCLUDE_MAX, ExtentProblem, InodeId, InvalidArgument,
-    LEVELED_COMMANDS, MostFree, Refusal, ShardId, StorageClass, Time,
+    LEVELED_COMMANDS, Refusal, SHARED_DOMAINS, ShardId, StorageClass, Time,
 };
 
 use crate::operation::{check_origin, decide};
 use crate::placement::weight::DiskWeights;
-use crate::placement::{PlacementRequest, place_extent};
+use crate::placement::{PlacementRequest, WantedForm, place_extent};
 use crate::random::PlacementRandom;
 use crate::result::{OpResult, split_refusal};
 use crate::state::StateReader;
@@ -35,8 +34,8 @@ const RUN_BYTES: u64 = 64 << 20;
 pub struct PrepareContext<'a> {
     pub map: &'a ClusterMap,
     pub keys: &'a dyn Fn(DiskId) -> Option<DiskKey>,
-    /// The largest free space of any disk in the map.
-    pub most_free: MostFree,
+    /// The disks of `map`.
+    pub topology: &'a Topology,
     /// The weight of each disk in placement, lowered for slow and failing disks.
     pub weights: &'a DiskWeights,
     /// Fresh random bytes, never used for another change.
@@ -59,6 +58,9 @@ pub fn prepare_command(
 ) -> Result<Result<ShardCommand, Refusal>, Fault> {
     if let Err(refusal) = check_origin(&change, context.origin) {
         return Ok(Err(refusal));
+    }
+    if change.needs_shared_domains() && !context.map.level.permits(&SHARED_DOMAINS) {
+        return Ok(Err(Refusal::Unsupported)); // older replicas could not decode it
     }
     let (read, level) = (StateReader::new(shard, store), context.map.level);
     let decision = match split_refusal(decide(&change, read, context))? {
@@ -96,19 +98,36 @@ pub(crate) fn choose_disks(
     if !extent.layout.fits_size(extent.size) {
         return Err(ExtentProblem::Sizes.into());
     }
+    let scheme = extent.layout.scheme;
+    let rule = extent.placement.to_rule(scheme);
+    let (spread, largest) = (rule.spread, rule.largest);
+    let form = ExtentForm { scheme, spread };
+    let wanted = match (extent.placement, context.map.level.permits(&SHARED_DOMAINS)) {
+        (Placement::Ruled(_), _) if !form.is_valid() || !largest.is_valid() => {
+            return Err(ExtentProblem::Sizes.into());
+        }
+        // Clients of 0.3.0 could otherwise store no parity in a cluster of one host.
+        (Placement::Hdd | Placement::Flash, true) if context.topology.domains() == 1 => {
+            let spread = Spread::PerDomain(scheme.blocks() as u8);
+            let form = ExtentForm { scheme, spread };
+            let largest = form;
+            WantedForm { form, largest }
+        }
+        (Placement::Hdd | Placement::Flash | Placement::Ruled(_), _) => {
+            WantedForm { form, largest }
+        }
+    };
     let demand = PlacementRequest {
-        class: extent.class,
+        class: rule.class,
         block_bytes: extent.layout.block_bytes(),
         sticky,
         exclude: &extent.exclude,
-        occupied: &BTreeSet::new(),
         usable: &|disk_id| (context.keys)(disk_id).is_some(),
-        most_free: context.most_free,
+        topology: context.topology,
         weights: context.weights,
     };
     let mut random = PlacementRandom::new(&context.entropy);
-    let scheme = extent.layout.scheme;
-    Ok(place_extent(context.map, &demand, scheme, &mut random)?)
+    Ok(place_extent(context.map, &demand, wanted, &mut random)?)
 }
 
 pub(crate) fn check_exclude(exclude: &[DiskId]) -> Result<(), Refusal> {

@@ -64,7 +64,10 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
             };
             queries::extents::answer(read, *file, *version, *offset, *limit, right)
         }
-        Q::Directory { dir } => queries::directory::answer(read, *dir),
+        // The server adds what depends on the disks of the cluster.
+        Q::Directory { dir } | Q::Policies { dir } | Q::Forms { dir } => {
+            queries::directory::answer(read, *dir)
+        }
         Q::Versions { dir, after, limit } => {
             queries::versions::answer(read, *dir, after.as_ref(), *limit)
         }

@@ -25,21 +25,6 @@ impl PlacementRandom {
         wide % end
     }
 
-    /// Returns an index with a probability proportional to its weight, or `None` if all weights are
-    /// 0.
-    pub(crate) fn pick_weighted(&mut self, weights: &[u128]) -> Option<usize> {
-        let total: u128 = weights.iter().sum();
-        if total == 0 {
-            return None;
-        }
-        let mut at = self.below(total);
-        weights.iter().position(|weight| {
-            let found = at < *weight;
-            at = at.saturating_sub(*weight);
-            found
-        })
-    }
-
     pub(crate) fn shuffle<T>(&mut self, list: &mut [T]) {
         for end in (1..list.len()).rev() {
             let other = self.below(end as u128 + 1) as usize;

@@ -46,7 +46,7 @@ fn next_file(store: &mut MemoryStore) -> InodeId {
         cut_epoch: 0,
         map: &map,
         keys: &|_| None,
-        most_free: eggs_proto::MostFree::from_map(&map),
+        topology: &eggs_proto::redundancy::Topology::from_map(&map),
         weights: &eggs_shard::DiskWeights::ALL_FULL,
         entropy: [7; 32],
         origin: eggs_proto::hello::PeerRole::Client,

@@ -2,7 +2,9 @@
 
 use axum::Json;
 use axum::extract::Query;
+use eggs_admin::redundancy::fit_policy;
 use eggs_admin::reports::policy::PolicyReport;
+use eggs_client::RunMode;
 use eggs_proto::{Policy, PolicyKind};
 use serde::Deserialize;
 
@@ -53,6 +55,7 @@ pub(crate) async fn change_policy(
             policy
                 .validate()
                 .map_err(|bad| ApiError::bad_request(bad.to_string()))?;
+            let policy = fit_policy(client, policy, RunMode::Plan).await?;
             client.set_policy(dir, policy).await?;
         }
         PolicyChange::Clear(kind) => client.clear_policy(dir, kind).await?,

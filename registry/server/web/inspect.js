@@ -89,10 +89,10 @@ function policies(path, byKind) {
   const all = Object.values(byKind);
   const box = element("div");
   const change = async (what) => box.replaceWith(policies(path, await ask("policies", "POST", { path, change: what })));
-  const rows = all.map(({ policy, origin }) => {
+  const rows = all.map(({ policy, origin, text }) => {
     const [kind] = Object.keys(policy);
-    const clear = origin === "set here" ? action("Inherit again", () => change({ clear: kind })) : "";
-    return [...describe(policy), origin, clear];
+    const clear = origin === "set here" ? action("Inherit again", () => change({ clear: kind === "Redundancy" ? "Extent" : kind })) : "";
+    return [...describe(policy, text), origin, clear];
   });
   const editor = policyEditor(all.map(({ policy }) => policy));
   const set = action("Set", async () => change({ set: editor.policy() }));

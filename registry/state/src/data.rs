@@ -8,6 +8,7 @@ use eggs_machine::{Fault, StoreRead, Stored};
 use eggs_proto::damage::{
     DataEvent, DataStatus, EXAMPLES_MAX, LostDisks, RefusedWrite, ShardDamage,
 };
+use eggs_proto::redundancy::{Topology, UsableSpace};
 use eggs_proto::registry::SchemeInUse;
 use eggs_proto::work::WorkKind;
 use eggs_proto::{ClusterMap, GroupId, NodeId, Policy, PolicySet, SHARD_COUNT, Scheme, Time};
@@ -84,19 +85,9 @@ impl DataRecord {
         Some(observed_ms.saturating_sub(oldest_ms)).filter(|age_ms| *age_ms > limit_ms)
     }
 
-    /// The schemes and classes that the policies of the root directory ask for.
-    pub(crate) fn root_schemes(&self) -> BTreeSet<SchemeInUse> {
-        let mut set = PolicySet::default();
-        self.root.iter().for_each(|policy| set.set(policy.clone()));
-        let (mut used, mut smallest) = (BTreeSet::new(), 1);
-        for row in &set.extent.rows {
-            for plan in [smallest, row.extent_bytes_max].map(|size| set.plan_extent(size)) {
-                let (class, scheme) = (plan.class, plan.scheme);
-                used.insert(SchemeInUse { class, scheme });
-            }
-            smallest = row.extent_bytes_max.saturating_add(1);
-        }
-        used
+    /// The effective policies of the root directory, as far as they place blocks.
+    pub(crate) fn root_policies(&self, map: &ClusterMap, topology: &Topology) -> PolicySet {
+        PolicySet::resolve(self.root.iter().cloned(), map.level, topology)
     }
 }
 
@@ -113,6 +104,10 @@ pub struct DataView {
     pub(crate) has_lost_changes: bool,
     /// The schemes and classes that the policies of the root directory ask for.
     pub root_schemes: BTreeSet<SchemeInUse>,
+    /// The policies of the root directory, as far as they place blocks.
+    pub root_policies: PolicySet,
+    /// What still fits under these policies.
+    pub space: UsableSpace,
     /// Block servers that do not answer the collectors.
     pub unreachable: Vec<NodeId>,
     /// The background work that an operator has paused.
@@ -141,7 +136,12 @@ impl DataView {
         let work = crate::read_settings(store)?.work.into_iter();
         let paused = work.filter(|(_, setting)| setting.paused_until.0 > cluster.observed_ms);
         let is_recent = |at_ms| cluster.observed_ms.saturating_sub(at_ms) < DEGRADED_WRITE_MS;
+        let topology = Topology::from_map(map);
+        let root_policies = record.root_policies(map, &topology);
         Ok(Self {
+            root_schemes: schemes::asked_by(&root_policies),
+            space: root_policies.usable_space(&topology),
+            root_policies,
             has_degraded_write: record.degraded_write_ms.is_some_and(is_recent),
             unreachable,
             paused: paused.map(|(kind, _)| kind).collect(),
@@ -155,7 +155,6 @@ impl DataView {
             refused: refused_write(store, &record, map, cluster.observed_ms)?,
             has_lost_changes: (record.changes_lost_ms)
                 .is_some_and(|at_ms| cluster.observed_ms.saturating_sub(at_ms) < CHANGES_LOST_MS),
-            root_schemes: record.root_schemes(),
             stepped_back_from: record.stepped_back_from,
             scrub_overdue_ms: record.scrub_overdue_ms(cluster.observed_ms),
             status: sum_damage(shards, &record),

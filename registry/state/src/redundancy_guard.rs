@@ -2,10 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eggs_proto::{DiskId, FailureDomainId, StorageClass};
+use eggs_machine::{Fault, StoreRead};
+use eggs_proto::redundancy::{Losses, Spread};
+use eggs_proto::{DiskId, ExtentPlan, FailureDomainId, StorageClass};
 
+use crate::data::DataRecord;
 use crate::record::DiskRecord;
-use crate::schemes::{ClassNeeds, domains_spared};
+use crate::schemes::{ClassNeeds, domains_spared, read_demands, read_root_policies};
 
 type ClassDomain = (StorageClass, FailureDomainId);
 
@@ -18,10 +21,24 @@ type ClassDomain = (StorageClass, FailureDomainId);
 ///
 /// Slow disks come last, and each call decides them anew: errors and silence take precedence. A
 /// slow disk may be the last of its domain only if enough other domains remain for a write of any
-/// scheme. A slow write is better than none.
+/// scheme. If the root directory lets blocks share domains, enough disks must remain for its
+/// files, too. A slow write is better than none.
 pub(crate) fn limit_disks_out_of_use(
     disks: &mut BTreeMap<DiskId, DiskRecord>,
+    store: &dyn StoreRead,
+) -> Result<BTreeSet<DiskId>, Fault> {
+    let mut plans = Vec::new();
+    if disks.values().any(|it| it.condition.latency.found_slow) {
+        let (root, _) = read_root_policies(store, &DataRecord::read(store)?)?;
+        plans.extend(root.all_plans());
+    }
+    Ok(decide_use(disks, &read_demands(store)?, &plans))
+}
+
+fn decide_use(
+    disks: &mut BTreeMap<DiskId, DiskRecord>,
     demands: &ClassNeeds,
+    plans: &[ExtentPlan],
 ) -> BTreeSet<DiskId> {
     let mut set_aside = BTreeSet::new();
     for (id, record) in disks.iter_mut() {
@@ -30,7 +47,7 @@ pub(crate) fn limit_disks_out_of_use(
         }
     }
     let mut changed = fence_failing_disks(disks, demands);
-    let now_aside = set_slow_disks_aside(disks, &set_aside, demands);
+    let now_aside = set_slow_disks_aside(disks, &set_aside, demands, plans);
     changed.extend(set_aside.symmetric_difference(&now_aside));
     changed
 }
@@ -74,6 +91,7 @@ fn set_slow_disks_aside(
     disks: &mut BTreeMap<DiskId, DiskRecord>,
     before: &BTreeSet<DiskId>,
     demands: &ClassNeeds,
+    plans: &[ExtentPlan],
 ) -> BTreeSet<DiskId> {
     let mut slow: Vec<DiskId> = disks
         .iter()
@@ -101,7 +119,8 @@ fn set_slow_disks_aside(
             .map_or(1, |demand| demand.hardest.blocks_min());
         let spare = domains_with(&writable, record.class) > needed
             && domains_without(&writable, record.class) < domains_spared(demands, record.class);
-        if left <= 1 && !spare {
+        let is_needed = |plan: &ExtentPlan| needs_each_disk(*plan, &writable, place);
+        if (left <= 1 && !spare) || plans.iter().any(is_needed) {
             continue;
         }
         writable.insert(place, left.saturating_sub(1));
@@ -109,6 +128,27 @@ fn set_slow_disks_aside(
         now_aside.insert(id);
     }
     now_aside
+}
+
+/// Returns true if the blocks of a plan share failure domains, and with one disk less in `place` a
+/// degraded extent would not survive what it must.
+fn needs_each_disk(
+    plan: ExtentPlan,
+    writable: &BTreeMap<ClassDomain, usize>,
+    place: ClassDomain,
+) -> bool {
+    let form = plan.form();
+    let Spread::PerDomain(most @ 2..) = form.spread else {
+        return false;
+    };
+    let of_class = writable.iter().filter(|(at, _)| at.0 == plan.class());
+    let places: usize = of_class.map(|(_, count)| *count.min(&most.into())).sum();
+    let needed = match form.promise_min() {
+        Losses::ONE_DOMAIN => form.blocks_safe(),
+        _ => form.scheme.blocks_min(),
+    };
+    let has_spare = writable.get(&place).is_some_and(|it| *it > most.into());
+    place.0 == plan.class() && !has_spare && places <= needed
 }
 
 /// The number of writable disks in each failure domain that has disks.
@@ -142,8 +182,9 @@ fn domains_without(writable: &BTreeMap<ClassDomain, usize>, class: StorageClass)
 mod tests {
     use super::*;
     use crate::schemes;
+    use eggs_proto::redundancy::Topology;
     use eggs_proto::registry::SchemeInUse;
-    use eggs_proto::{NodeId, ProcessRole, Scheme, Time};
+    use eggs_proto::{ClusterMap, NodeId, PolicySet, ProcessRole, SHARED_DOMAINS, Scheme, Time};
 
     fn disk(domain: u32, reported: bool) -> DiskRecord {
         DiskRecord {
@@ -166,7 +207,7 @@ mod tests {
     }
 
     fn honour(disks: &mut BTreeMap<DiskId, DiskRecord>) -> BTreeSet<DiskId> {
-        limit_disks_out_of_use(disks, &schemes::needs_of(&BTreeSet::new()))
+        decide_use(disks, &schemes::needs_of(&BTreeSet::new()), &[])
     }
 
     fn fenced(disks: &BTreeMap<DiskId, DiskRecord>) -> Vec<u64> {
@@ -202,8 +243,31 @@ mod tests {
                 scheme: Scheme { data: 4, parity },
             };
             let demands = schemes::needs_of(&[used(parity), used(8)].into());
-            limit_disks_out_of_use(&mut disks, &demands);
+            decide_use(&mut disks, &demands, &[]);
             assert_eq!(fenced(&disks).len(), expected, "{parity}");
+        }
+    }
+
+    #[test]
+    fn slow_disks_stay_in_use_if_shared_domains_need_them() {
+        for (hosts, per_host, expected) in [(1, 4, 1), (2, 4, 4), (3, 4, 1), (3, 6, 7)] {
+            let record = |number: u64| {
+                let mut record = disk((number / per_host) as u32, false);
+                record.condition.latency.found_slow = true;
+                (DiskId(number + 1), record)
+            };
+            let mut disks = BTreeMap::from_iter((0..hosts * per_host).map(record));
+            let infos = disks
+                .iter()
+                .map(|(id, it)| it.to_info(*id, &Default::default()));
+            let topology = Topology::from_map(&ClusterMap {
+                disks: infos.collect(),
+                ..ClusterMap::default()
+            });
+            let root = PolicySet::resolve([], SHARED_DOMAINS.since, &topology);
+            let demands = schemes::needs_of(&SchemeInUse::of_plans(root.all_plans(), &topology));
+            let aside = decide_use(&mut disks, &demands, &[root.plan_largest()]);
+            assert_eq!(aside.len(), expected, "{hosts} hosts with {per_host} disks");
         }
     }
 

@@ -2,16 +2,21 @@
 //!
 //! Policies belong to directories, and clients follow them. The registry knows only which schemes
 //! were used recently, from the leaders of the shards. Until it hears of any, it assumes the
-//! built-in policies.
+//! policies of the root directory.
+//!
+//! A scheme whose blocks share failure domains counts as one with a block in each domain that
+//! survives as many: see [`SchemeInUse::of_rule`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::{Fault, StoreRead};
+use eggs_proto::redundancy::Topology;
 use eggs_proto::registry::SchemeInUse;
-use eggs_proto::{PolicySet, Scheme, StorageClass};
+use eggs_proto::{ClusterMap, FeatureLevel, PolicySet, SHARED_DOMAINS, Scheme, StorageClass};
 
-use crate::record::SchemeRecord;
-use crate::tables::{self, SCHEMES};
+use crate::data::DataRecord;
+use crate::record::{ClusterRecord, LevelRecord, SchemeRecord};
+use crate::tables::{self, CLUSTER, LEVEL, SCHEMES};
 
 /// What the schemes in use need from the disks of a class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +40,40 @@ pub(crate) fn list(store: &dyn StoreRead) -> Result<Vec<(SchemeInUse, SchemeReco
 
 /// What the recently used schemes need.
 pub(crate) fn read_demands(store: &dyn StoreRead) -> Result<ClassNeeds, Fault> {
-    let used = list(store)?.into_iter().map(|(used, _)| used).collect();
+    let mut used = BTreeSet::from_iter(list(store)?.into_iter().map(|(used, _)| used));
+    if used.is_empty() && read_level(store)?.permits(&SHARED_DOMAINS) {
+        let (root, topology) = read_root_policies(store, &DataRecord::read(store)?)?;
+        used = SchemeInUse::of_plans(root.all_plans(), &topology);
+    }
     Ok(needs_of(&used))
+}
+
+fn read_level(store: &dyn StoreRead) -> Result<FeatureLevel, Fault> {
+    let record: Option<LevelRecord> = tables::get(store, LEVEL, ())?;
+    Ok(record.unwrap_or_default().level)
+}
+
+/// The effective policies of the root directory, and the disks from which they follow.
+pub(crate) fn read_root_policies(
+    store: &dyn StoreRead,
+    record: &DataRecord,
+) -> Result<(PolicySet, Topology), Fault> {
+    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    let disks = crate::disks::list(store)?.into_iter();
+    let map = ClusterMap {
+        disks: disks.map(|(id, it)| it.to_info(id, &cluster)).collect(),
+        level: read_level(store)?,
+        ..ClusterMap::default()
+    };
+    let topology = Topology::from_map(&map);
+    Ok((record.root_policies(&map, &topology), topology))
+}
+
+/// The schemes and classes that policies ask for, whether or not the cluster has such disks.
+pub(crate) fn asked_by(policies: &PolicySet) -> BTreeSet<SchemeInUse> {
+    let plans = policies.all_plans();
+    let used = plans.filter_map(|plan| SchemeInUse::of_rule(plan.scheme, plan.rule()));
+    used.collect()
 }
 
 pub(crate) fn needs_of(used: &BTreeSet<SchemeInUse>) -> ClassNeeds {
@@ -74,7 +111,7 @@ fn built_in() -> BTreeSet<SchemeInUse> {
         .map(|row| policies.plan_extent(row.extent_bytes_max));
     plans
         .map(|plan| SchemeInUse {
-            class: plan.class,
+            class: plan.class(),
             scheme: plan.scheme,
         })
         .collect()

@@ -25,6 +25,7 @@ pub fn command(dir: &Path, secret: &str, disks: &[&str]) -> Command {
     command.arg(format!("--dir={}", dir.display()));
     command.arg(format!("--secret-file={secret}"));
     command.args(disks.iter().map(|disk| format!("--disk={disk}")));
+    command.args((disks.len() > 1).then_some("--disk-capacity=1T"));
     command.env_remove("EGGS_LOG").env_remove("RUST_LOG");
     command
 }
@@ -73,4 +74,15 @@ pub fn start_at(mut command: Command, port: u16) -> Running {
     }
     std::thread::spawn(move || std::io::copy(&mut log, &mut std::io::sink()));
     running
+}
+
+#[test]
+fn a_new_disk_on_the_file_system_of_another_is_refused() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let mut both = command(dir.path(), &secret_file(dir.path()), &["hdd:a"]);
+    both.args(["--disk=hdd:b", "--listen=127.0.0.1:0"]);
+    let output = both.output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(said.contains("is on the same file system as"), "{said}");
+    assert!(!output.status.success() && !dir.path().join("a").exists());
 }

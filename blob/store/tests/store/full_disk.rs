@@ -131,3 +131,19 @@ fn capacity_limit_bounds_the_reported_space() {
     );
     check_full(&disk);
 }
+
+#[test]
+fn disks_on_one_file_system_report_its_space_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let usage = |sharing_disks| {
+        let options = DiskOptions {
+            sharing_disks,
+            ..crate::common::DIRECT
+        };
+        let disk = eggs_block_store::Disk::open_or_create(dir.path(), &options).unwrap();
+        disk.usage().unwrap()
+    };
+    let (alone, shared) = (usage(1), usage(4));
+    assert_eq!(shared.capacity_bytes, alone.capacity_bytes / 4);
+    assert!(shared.available_bytes < alone.available_bytes / 3);
+}

@@ -21,8 +21,7 @@ pub(crate) fn storage_hosts() -> Result<HandCluster> {
 #[test]
 fn the_guide_for_several_hosts_makes_a_cluster_that_survives_one() -> Result<()> {
     hosts()?.with_logs(|cluster| {
-        // What the guide says of six hosts.
-        cluster.start_all(6, "64K=1+2,20M=4+2")?;
+        cluster.start_hosts(6)?;
         cluster.follow(GUIDE.section("5. Mount")?, &[0])?;
         let mount = cluster.path("/mnt/eggsfs", 0);
         until("it is mounted", Duration::from_secs(60), || {

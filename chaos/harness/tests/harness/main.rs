@@ -61,6 +61,7 @@ mod rolling_restart;
 mod rules_on_each_route;
 mod run_commands;
 mod slow_links;
+mod small_clusters;
 mod small_edits;
 mod snapshot_chain;
 mod snapshot_commands;

@@ -146,7 +146,7 @@ async fn proofs(client: &Client) -> Result<()> {
         offset: 0,
         extent: NewExtent {
             size: 100,
-            class: StorageClass::Flash,
+            placement: StorageClass::Flash.into(),
             layout: ExtentLayout::for_size(100, scheme, 1 << 20),
             checksums: vec![Checksum(1); 3],
             exclude: Vec::new(),

@@ -66,7 +66,7 @@ fn one_process_is_killed_paused_resumed_and_started() -> Result<()> {
     Ok(())
 }
 
-/// Five failure domains are too few for the built-in policies, and enough for those that are set.
+/// Five failure domains are enough for the policies that are set at first, but not for the last.
 #[test]
 fn a_small_cluster_is_healthy_with_policies_that_fit() -> Result<()> {
     let cluster = TestCluster::start(SMALL)?;
@@ -80,7 +80,6 @@ fn a_small_cluster_is_healthy_with_policies_that_fit() -> Result<()> {
             .filter_map(code)
             .collect())
     };
-    assert!(codes()?.contains(&"FAILURE_DOMAINS_BELOW_SCHEME".into()));
     for policy in [["extent", "64K=1+2,20M=3+2"], ["class", "1G"]] {
         let set = [&["policy", "set", "/"], &policy[..]].concat();
         cluster.cli(&set)?.ok()?;
@@ -91,11 +90,11 @@ fn a_small_cluster_is_healthy_with_policies_that_fit() -> Result<()> {
         || codes().is_ok_and(|codes| codes.is_empty()),
     )?;
     let status = cluster.cli(&["status"])?.ok()?;
-    assert!(status.lines().count() <= 10, "{status}");
+    assert!(status.lines().count() <= 12, "{status}");
     fs::write(cluster.mount().join("file"), vec![7; 3_000_000])?;
     crate::traces::a_trace_leads_through_all_processes(&cluster)?;
     // What cannot be written at all is told of before a program tries.
-    let wide = ["policy", "set", "/", "extent", "20M=6+2"];
+    let wide = ["policy", "set", "/", "extent", "20M=6+2", "--yes"];
     cluster.cli(&wide)?.ok()?;
     until("it is said what there is no room for", BOUND, || {
         codes().is_ok_and(|codes| codes == ["FAILURE_DOMAINS_BELOW_SCHEME"])

@@ -13,6 +13,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "only for files of other shards: meta/cdc/tests, chaos/sim",
     ),
     ("AssignToHdd", "the model has no disks: meta/shard/src/fuzz"),
+    ("RestartExtent", "the model has no disks: chaos/sim"),
     ("MarkBlocks", "the model has no disks: meta/shard/src/fuzz"),
     (
         "RelinkExtent",

@@ -4,17 +4,15 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     AbortTransient, AddExtent, AddHole, AddInline, CertifyExtent, CreateTransient,
-    CreateWithExtent, ExtentProofs, KeepAlive, LastContent, NewContent, NewExtent, NewTransient,
-    PlacedBlock, Publish, PublishTarget, Replace, ReplaceBlocks, ShardChange as C, ShardReply,
+    CreateWithExtent, ExtentProofs, KeepAlive, LastContent, NewContent, NewTransient, PlacedBlock,
+    Publish, PublishTarget, Replace, ReplaceBlocks, RestartExtent, ShardChange as C, ShardReply,
     ShareExtents, SharedExtents, StartedFile,
 };
-use eggs_proto::{
-    Checksum, ContentStamp, Cookie, ExtentLayout, InodeId, MacTag, PolicySet, Refusal, Scheme,
-    ShardId,
-};
+use eggs_proto::{ContentStamp, Cookie, InodeId, MacTag, PolicySet, Refusal, Scheme, ShardId};
 
 use super::{ATTRIBUTES, Act};
 use crate::client::{Failure, Outcome};
+use crate::cluster::ClusterShape;
 use crate::random::Random;
 
 /// A file being written.
@@ -192,19 +190,14 @@ impl Act {
         let (dir, note) = (entry.dir, entry.name.to_string());
         let attributes = ATTRIBUTES;
         let policies = self.effective(dir);
-        let plan = policies.plan_extent(size);
+        let extent = self.new_extent(&policies, size, random);
+        let scheme = extent.layout.scheme;
         let start = if size > 0 {
             C::CreateWithExtent(CreateWithExtent {
                 dir,
                 attributes,
                 note,
-                extent: NewExtent {
-                    size,
-                    class: plan.class,
-                    layout: ExtentLayout::for_size(size, plan.scheme, plan.stripe_bytes),
-                    checksums: checksums(plan.scheme, random),
-                    exclude: Vec::new(),
-                },
+                extent,
             })
         } else {
             C::CreateTransient(CreateTransient {
@@ -233,9 +226,7 @@ impl Act {
                     cookie,
                     policies,
                 };
-                let proofs = self
-                    .write_blocks(&writing, 0, plan.scheme, blocks, random)
-                    .await;
+                let proofs = self.write_blocks(&writing, 0, scheme, blocks, random).await;
                 let filled = Filled {
                     end: size,
                     last: Some((0, proofs)),
@@ -301,17 +292,39 @@ impl Act {
                 filled.end += size;
                 continue;
             }
-            let plan = writing.policies.plan_extent(size);
             let certify = filled.last.take_if(|_| random.permille(600));
             if let Some((at, proofs)) = filled.last.take() {
                 self.certify(writing, at, proofs).await?;
             }
-            let placed = self
-                .add_extent(writing, offset, size, certify, random)
+            let extent = self.new_extent(&writing.policies, size, random);
+            let scheme = extent.layout.scheme;
+            let add = AddExtent {
+                file,
+                cookie,
+                offset,
+                extent,
+                certify,
+            };
+            let mut proofs = self
+                .place_and_write(writing, offset, scheme, add, random)
                 .await?;
-            let proofs = self
-                .write_blocks(writing, offset, plan.scheme, placed, random)
-                .await;
+            let may_restart = self
+                .client
+                .sim
+                .with(|it| it.shape != ClusterShape::FirstLevel);
+            if may_restart && random.permille(if proofs.contains(&None) { 300 } else { 30 }) {
+                let extent = self.new_extent(&writing.policies, size, random);
+                let scheme = extent.layout.scheme;
+                let restart = RestartExtent {
+                    file,
+                    cookie,
+                    offset,
+                    extent,
+                };
+                proofs = self
+                    .place_and_write(writing, offset, scheme, restart, random)
+                    .await?;
+            }
             filled.last = Some((offset, proofs));
             filled.end += size;
         }
@@ -380,32 +393,21 @@ impl Act {
         Ok(())
     }
 
-    async fn add_extent(
+    /// Asks for the disks of an extent, and writes its blocks.
+    async fn place_and_write(
         &self,
         writing: &Writing,
         offset: u64,
-        size: u64,
-        certify: Option<(u64, Proofs)>,
+        scheme: Scheme,
+        request: impl Into<C>,
         random: &mut Random,
-    ) -> Outcome<Vec<PlacedBlock>> {
-        let plan = writing.policies.plan_extent(size);
-        let request = AddExtent {
-            file: writing.file,
-            cookie: writing.cookie,
-            offset,
-            extent: NewExtent {
-                size,
-                class: plan.class,
-                layout: ExtentLayout::for_size(size, plan.scheme, plan.stripe_bytes),
-                checksums: checksums(plan.scheme, random),
-                exclude: Vec::new(),
-            },
-            certify,
+    ) -> Outcome<Proofs> {
+        let ShardReply::Placed(placed) = self.change_file(writing, request).await? else {
+            return Err(Failure::TooLate);
         };
-        match self.change_file(writing, C::AddExtent(request)).await? {
-            ShardReply::Placed(placed) => Ok(placed),
-            _ => Err(Failure::TooLate),
-        }
+        Ok(self
+            .write_blocks(writing, offset, scheme, placed, random)
+            .await)
     }
 
     /// Writes all blocks, each that cannot be written once more elsewhere, and gives the proofs
@@ -453,9 +455,4 @@ impl Act {
         }
         proofs
     }
-}
-
-fn checksums(scheme: Scheme, random: &mut Random) -> Vec<Checksum> {
-    let one = |_| Checksum(random.word());
-    (0..scheme.blocks()).map(one).collect()
 }

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use eggs_proto::shard::{ClearPolicy, SetPolicy, ShardChange};
+use eggs_proto::redundancy::{ExtentForm, Placement, PlacementRule, Spread};
+use eggs_proto::shard::{ClearPolicy, NewExtent, SetPolicy, ShardChange};
 use eggs_proto::{
-    ClassPolicy, ExtentPolicy, ExtentRow, InlinePolicy, InodeId, Policy, PolicyKind, PolicySet,
-    RetentionPolicy, Scheme, StripePolicy,
+    Checksum, ClassPolicy, ExtentLayout, ExtentPolicy, ExtentRow, InlinePolicy, InodeId, Policy,
+    PolicyKind, PolicySet, RetentionPolicy, Scheme, StripePolicy,
 };
 
 use super::Act;
 use crate::client::Outcome;
+use crate::cluster::ClusterShape;
 use crate::random::Random;
 
 /// Kinds that can be cleared anywhere: root says for how long old versions are kept.
@@ -69,6 +71,40 @@ impl Act {
                     random.below(9_000) as u32
                 },
             }),
+        }
+    }
+
+    /// Describes a new extent in a form that suits the cluster. Each survives two lost disks.
+    pub(super) fn new_extent(
+        &self,
+        policies: &PolicySet,
+        size: u64,
+        random: &mut Random,
+    ) -> NewExtent {
+        let mut plan = policies.plan_extent(size);
+        let spread = match self.client.sim.with(|world| world.shape) {
+            ClusterShape::SixDomains if random.permille(400) => {
+                plan.scheme = Scheme { data: 2, parity: 3 };
+                Some(Spread::DataTogether)
+            }
+            ClusterShape::ThreeDomains => Some(Spread::PerDomain(2)),
+            ClusterShape::FirstLevel | ClusterShape::SixDomains => None,
+        };
+        let ruled = spread.map(|spread| PlacementRule {
+            spread,
+            largest: ExtentForm {
+                scheme: plan.scheme,
+                spread,
+            },
+            ..plan.rule()
+        });
+        let checksums = (0..plan.scheme.blocks()).map(|_| Checksum(random.word()));
+        NewExtent {
+            size,
+            placement: ruled.map_or(plan.placement, Placement::Ruled),
+            layout: ExtentLayout::for_size(size, plan.scheme, plan.stripe_bytes),
+            checksums: checksums.collect(),
+            exclude: Vec::new(),
         }
     }
 

@@ -129,8 +129,8 @@ impl World {
         }
     }
 
-    /// Checks that a visible file survives the loss of one more disk. Its blocks must be on
-    /// different disks.
+    /// Checks that a visible file survives the loss of one more disk. Only data blocks may share a
+    /// disk, and only if their writer has asked for that, which it does with three parity blocks.
     fn check_readable(&mut self, file: InodeId, layout: &ExtentLayout, placed: &[ExtentBlock]) {
         let scheme = layout.scheme;
         let stored = placed
@@ -147,12 +147,29 @@ impl World {
             .iter()
             .filter(|(disk_id, block)| holds(disk_id, block))
             .count();
-        if stored.len() < scheme.blocks_min() || disks.len() != stored.len() {
+        let sharing_max = if scheme.parity == 3 { 1 } else { 0 };
+        let is_data_apart = placed[0].place().is_none() || placed[0].place() != placed[1].place();
+        let sharing = stored.len() - disks.len();
+        if disks.len() < scheme.blocks_min()
+            || sharing > sharing_max
+            || (sharing > 0 && is_data_apart)
+        {
             self.violate(|| format!("{file} is published with the blocks {stored:?} of {scheme}"));
+        }
+        if sharing > 0 {
+            self.coverage.hit("a file has its data on one disk");
+        }
+        let domains = disks
+            .iter()
+            .filter_map(|it| Some(self.disks.get(it)?.domain));
+        let domains = BTreeSet::from_iter(domains).len();
+        if domains < disks.len() {
+            self.coverage
+                .hit("a file has two blocks in a failure domain");
         }
         let faulty = self.disks.values().filter(|disk| disk.was_hit).count();
         let needed = usize::from(scheme.data);
-        if left < needed && stored.len() - needed >= faulty {
+        if left < needed && disks.len() - needed >= faulty {
             self.violate(|| format!("{file} cannot be read: of {stored:?} there are {left} left"));
         }
         if left < stored.len() && left >= needed {

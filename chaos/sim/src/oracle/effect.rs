@@ -6,8 +6,8 @@ use eggs_proto::shard::{
     AbortForeign, AbortTransient, AddHole, AddInline, AttachDirectory, CertifyExtent, ClearPolicy,
     CommitContent, ConvertExtent, CreateFile, CreateSymlink, CreateWithExtent, DestroyTransient,
     EndDraft, FinishRepair, HardLink, KeepAlive, LastContent, Publish, PublishTarget, RemoveXattr,
-    RenameDentry, RenewDraft, Replace, ReplaceBlocks, ReserveName, SaveDraft, SetLocks, SetPolicy,
-    SetXattr, ShardChange as C, ShareExtents, UndeleteFile, UnlinkFile,
+    RenameDentry, RenewDraft, Replace, ReplaceBlocks, ReserveName, RestartExtent, SaveDraft,
+    SetLocks, SetPolicy, SetXattr, ShardChange as C, ShareExtents, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{InodeId, Name, Policy, PolicyKind, XattrMode, XattrName, snapshot_change};
 
@@ -91,6 +91,7 @@ pub(super) enum OnInodes<'a> {
     Collects,
     SetsXattr(InodeId, &'a XattrName, &'a [u8], XattrMode),
     RemovesXattr(InodeId, &'a XattrName),
+    Restarts(&'a RestartExtent),
     SetsPolicy(InodeId, &'a Policy),
     ClearsPolicy(InodeId, PolicyKind),
 }
@@ -214,6 +215,7 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::AddExtent(_)
         | C::ShareExtents(_)
         | C::ReplaceBlocks { .. }
+        | C::RestartExtent { .. }
         | C::CertifyExtent { .. }
         | C::KeepAlive { .. }
         | C::Abort { .. }
@@ -300,6 +302,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         C::AddInline(AddInline { file, content, .. }) => {
             OnInodes::Appends(*file, Part::Inline(content.clone()))
         }
+        C::RestartExtent(request) => OnInodes::Restarts(request),
         C::Commit(request) => OnInodes::Commits(request),
         C::ConvertExtent(request) => OnInodes::Converts(request),
         C::SaveDraft(request) => OnInodes::Saves(request),

@@ -5,10 +5,10 @@ use eggs_proto::shard::{
 };
 use eggs_proto::{InodeId, Policy, PolicyKind, Refusal, TRANSIENT_MS, Time, XattrMode, XattrName};
 
-use super::Before;
 use super::content::slice;
 use super::effect::{OnInodes, on_inodes};
 use super::shards::Answer;
+use super::{Before, Part};
 use crate::world::World;
 
 impl World {
@@ -46,6 +46,18 @@ impl World {
                 self.see_transient(file, now)?;
                 self.oracle.contents.entry(file).or_default().push(part);
                 Ok(())
+            }
+            OnInodes::Restarts(request) => {
+                self.see_transient(request.file, now)?;
+                // Simulated writers restart only the extent that they have added last.
+                let parts = self.oracle.contents.get_mut(&request.file);
+                match parts.and_then(|parts| parts.last_mut()) {
+                    Some(Part::Blocks { checksums, .. }) => {
+                        checksums.clone_from(&request.extent.checksums);
+                        Ok(())
+                    }
+                    other => Err(format!("{other:?} is restarted")),
+                }
             }
             OnInodes::Shares(request) => match reply {
                 ShardReply::Shared(SharedExtents { end }) => self.see_shared(request, *end, now),
@@ -202,6 +214,7 @@ impl World {
             | OnInodes::Makes(_)
             | OnInodes::Appends(..)
             | OnInodes::Touches(_)
+            | OnInodes::Restarts(_)
             | OnInodes::Shares(_)
             | OnInodes::Finishes(..)
             | OnInodes::Commits(_)
@@ -232,6 +245,7 @@ impl World {
                 self.oracle.versions_count |= version.keep_versions.is_some();
             }
             Policy::Extent(_)
+            | Policy::Redundancy(_)
             | Policy::Class(_)
             | Policy::Stripe(_)
             | Policy::Inline(_)

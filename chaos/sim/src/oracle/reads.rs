@@ -75,6 +75,8 @@ impl World {
             | ShardQuery::ListFrozen { .. }
             | ShardQuery::HeldSpace { .. }
             | ShardQuery::Settings { .. }
+            | ShardQuery::Policies { .. }
+            | ShardQuery::Forms { .. }
             | ShardQuery::HoldingFiles { .. }
             | ShardQuery::ListImages { .. }
             | ShardQuery::Subdirectories { .. }

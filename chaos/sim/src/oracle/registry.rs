@@ -36,8 +36,10 @@ impl World {
                     disk.by_hand = *state;
                 }
             }
-            // All processes see the quotas in the map.
-            RegistryCommand::Change(RegistryChange::SetQuota(_)) => {}
+            // All processes see the quotas and the level in the map.
+            RegistryCommand::Change(
+                RegistryChange::SetQuota(_) | RegistryChange::ReportProgram(_),
+            ) => {}
             RegistryCommand::Change(_)
             | RegistryCommand::NoteMembers(_)
             | RegistryCommand::ChangeTokens(_)

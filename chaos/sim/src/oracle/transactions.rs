@@ -296,6 +296,7 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::AddExtent(_)
         | ShardChange::ShareExtents(_)
         | ShardChange::ReplaceBlocks { .. }
+        | ShardChange::RestartExtent { .. }
         | ShardChange::CertifyExtent { .. }
         | ShardChange::Publish(_)
         | ShardChange::CreateFile { .. }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use eggs_client::maintenance::DamagedFile;
 use eggs_client::{Client, ClientError};
+use eggs_proto::redundancy::Losses;
 use eggs_proto::shard::FileStage;
 use eggs_proto::{InodeId, SHARD_COUNT, Scheme, ShardId, Time};
 use futures::stream::{self, StreamExt as _};
@@ -58,6 +59,10 @@ struct ExtentDamage {
     scheme: Scheme,
     /// The failure domains that the extent can still lose; `None` if it is unreadable.
     survives_losses: Option<u8>,
+    /// The disks that it can lose besides.
+    survives_disks: Option<u8>,
+    /// The failure domains that it survives with all its blocks.
+    promised_losses: u8,
     damaged_blocks: u8,
     missing_blocks: u8,
     silent_blocks: u8,
@@ -120,7 +125,7 @@ pub async fn list_examples(client: &Client) -> Result<DamageReport, ClientError>
 /// Counts damaged files, and keeps the worst ones.
 pub(crate) struct WorstFiles {
     limit: usize,
-    kept: BTreeMap<(Option<u8>, InodeId), DamagedFile>,
+    kept: BTreeMap<(Option<Losses>, InodeId), DamagedFile>,
     report: DamageReport,
 }
 
@@ -166,7 +171,9 @@ impl WorstFiles {
                 worst_extent: ExtentDamage {
                     offset: found.offset,
                     scheme: risk.scheme,
-                    survives_losses: risk.spare,
+                    survives_losses: risk.spare.map(|it| it.domains),
+                    survives_disks: risk.spare.map(|it| it.disks),
+                    promised_losses: risk.promise.domains,
                     damaged_blocks: risk.damaged,
                     missing_blocks: risk.missing,
                     silent_blocks: risk.silent,
@@ -237,7 +244,10 @@ impl DamageReport {
             let counts = counts.into_iter().filter(|(count, _)| *count > 0);
             let blocks = show_list(counts.map(|(count, kind)| format!("{count} {kind}")));
             let (scheme, spare) = (extent.scheme, extent.survives_losses);
-            let survives = show_optional(spare.map(|it| format!("{it} of {}", scheme.parity)));
+            let survives = show_optional(spare.map(|it| match extent.survives_disks {
+                Some(disks @ 1..) => Losses { domains: it, disks }.to_string(),
+                Some(0) | None => format!("{it} of {}", extent.promised_losses),
+            }));
             let cells = [damage.state.into(), scheme.to_string(), survives, blocks];
             for name in damage.file.show_names() {
                 *rows.entry((spare, name, cells.clone())).or_default() += 1;
@@ -357,7 +367,11 @@ mod tests {
         let mut files = WorstFiles::new(2);
         for (number, damaged) in [(1, 1), (2, 3), (3, 2), (2, 3)] {
             let risk = ExtentRisk {
-                spare: 2u8.checked_sub(damaged),
+                spare: (2u8.checked_sub(damaged)).map(|domains| Losses { domains, disks: 0 }),
+                promise: Losses {
+                    domains: 2,
+                    disks: 0,
+                },
                 scheme: Scheme { data: 1, parity: 2 },
                 damaged,
                 missing: 0,

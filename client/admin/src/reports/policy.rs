@@ -6,8 +6,9 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use eggs_client::{Client, ClientError, FollowLast, OptionalResult as _};
+use eggs_proto::redundancy::{RedundancyPolicy, SmallFiles};
 use eggs_proto::shard::ShardQuery;
-use eggs_proto::{DurabilityPolicy, EditPolicy, InodeId, Policy, ShardId};
+use eggs_proto::{DurabilityPolicy, EditPolicy, InodeId, Policy, PolicyKind, ShardId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, to_value};
@@ -51,6 +52,7 @@ impl EffectivePolicy {
         let value = match &policy {
             Policy::Retention(policy) => to_value(policy),
             Policy::Extent(policy) => to_value(&policy.rows),
+            Policy::Redundancy(policy) => to_value(policy),
             Policy::Class(policy) => to_value(policy),
             Policy::Stripe(policy) => to_value(policy),
             Policy::Age(policy) => to_value(policy),
@@ -76,13 +78,34 @@ impl EffectivePolicy {
 impl PolicyReport {
     /// Finds the policies of a directory, and the directories that set them.
     pub async fn fetch(client: &Client, dir: InodeId) -> Result<Self, ClientError> {
-        let all = client.policies(dir).await?.all();
+        let set = client.policies(dir).await?;
         let origins = client.policy_origins(dir).await?;
-        let effective = all.into_iter().map(|policy| {
+        let mut report = Vec::new();
+        for policy in set.all() {
             let set_on = origins.get(&policy.kind()).copied();
-            EffectivePolicy::new(policy, dir, set_on)
-        });
-        Ok(Self(effective.collect()))
+            if policy.kind() != PolicyKind::Extent {
+                report.push(EffectivePolicy::new(policy, dir, set_on));
+                continue;
+            }
+            // One of these two is set, and the other follows from it.
+            let redundancy = set.redundancy.clone().unwrap_or(RedundancyPolicy::Survive {
+                losses: Some(set.promise()),
+                small_files: SmallFiles::Compact,
+            });
+            let mut pair = [
+                Policy::Redundancy(redundancy),
+                Policy::Extent(set.extent.clone()),
+            ]
+            .map(|policy| EffectivePolicy::new(policy, dir, set_on));
+            pair[0].text = set.describe_redundancy();
+            let (derived, origin) = match set.redundancy {
+                Some(RedundancyPolicy::Survive { .. }) => (1, "chosen by EggsFS"),
+                Some(RedundancyPolicy::Listed { .. }) | None => (0, "follows from extent"),
+            };
+            (pair[derived].origin, pair[derived].directory) = (origin, None);
+            report.extend(pair);
+        }
+        Ok(Self(report))
     }
 
     /// Adds the schedule of snapshots, if the directory has one. It is never inherited.
@@ -214,6 +237,22 @@ pub fn show_policy(policy: &Policy) -> (&'static str, String) {
             let rows =
                 rows.map(|row| format!("{}={}", show_size(row.extent_bytes_max), row.scheme));
             ("extent", rows.collect::<Vec<_>>().join(","))
+        }
+        Policy::Redundancy(RedundancyPolicy::Listed { schemes, domains }) => {
+            let (_, rows) = show_policy(&Policy::Extent(schemes.clone()));
+            ("redundancy", format!("{rows} over {domains} hosts"))
+        }
+        Policy::Redundancy(RedundancyPolicy::Survive {
+            losses,
+            small_files,
+        }) => {
+            let text = losses.map_or("by the size of the cluster".to_owned(), |losses| {
+                format!("survive the loss of {losses}")
+            });
+            match small_files {
+                SmallFiles::Fast => ("redundancy", text),
+                SmallFiles::Compact => ("redundancy", format!("{text}, compact small files")),
+            }
         }
         Policy::Class(policy) => {
             let max = show_size(policy.flash_bytes_max);

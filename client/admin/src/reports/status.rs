@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use eggs_client::{Client, ClientError, Statistics};
 use eggs_cluster::ClusterClient;
+use eggs_proto::redundancy::{RedundancySummary, Topology};
 use eggs_proto::registry::{
     HealthFinding, HealthReport, ListScheduledJobs, ScheduledJobKind, ScheduledJobStatus, Severity,
 };
 use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{ClusterMap, GroupId, SHARD_COUNT, ShardId};
+use eggs_proto::{ClusterMap, GroupId, InodeId, PolicySet, SHARD_COUNT, ShardId};
 use futures::stream::{self, StreamExt as _};
 use serde::Serialize;
 
@@ -22,11 +23,16 @@ use crate::format::time::show_span;
 use crate::format::to_strings;
 use crate::outcome::ReportVerdict;
 use crate::requests::fetch_map;
+use crate::work::convert::{ConversionGain, sample_conversion};
 
 /// A process counts as down after this time without a heartbeat.
 const SILENT_MS: u64 = 8000;
 /// The timeout of a second query to shards that were late. An election takes less.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of queries about policies, which the status can do without.
+const ROOT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Other schemes are worth a hint if they take at most this part of the space.
+const CHEAPER_SHARE: f64 = 0.9;
 const SHARDS_IN_FLIGHT: usize = 32;
 /// Most mirrors or schedules that a finding names.
 const LATE_JOBS_MAX: usize = 5;
@@ -37,6 +43,11 @@ pub struct StatusReport {
     health: HealthReport,
     #[serde(flatten)]
     statistics: Statistics,
+    /// Under the policies of the root directory. `None` if its shard does not answer.
+    redundancy: Option<RedundancySummary>,
+    /// Set if EggsFS would choose schemes that cost less than the listed ones.
+    cheaper_redundancy: Option<String>,
+    conversion_gain: Option<ConversionGain>,
     #[serde(flatten)]
     map: MapReport,
     #[serde(flatten)]
@@ -97,8 +108,26 @@ pub async fn fetch_status(client: &Client) -> AdminResult<StatusReport> {
     }
     name_late_jobs(client, &mut health).await?;
     let data = DamageSummary::fetch(client).await?;
+    let quick = client.with_timeout(ROOT_TIMEOUT);
+    let (policies, map_now) = (quick.policies(InodeId::ROOT).await.ok(), client.map());
+    let topology = Topology::from_map(&map_now);
+    let summarize =
+        |it: &PolicySet| RedundancySummary::new(it, it.usable_space(&topology), &map_now);
+    let chosen = PolicySet::resolve([], map.level, &topology);
+    let is_cheaper = |listed: &&PolicySet| {
+        let [now, then] = [listed, &chosen].map(|it| it.plan_largest().form().cost());
+        listed.redundancy.is_none() && chosen.redundancy.is_some() && then < now * CHEAPER_SHARE
+    };
+    let conversion_gain = match statistics.unknown_shards {
+        0 => sample_conversion(&quick).await,
+        _ => None,
+    };
     Ok(StatusReport {
         health,
+        redundancy: policies.as_deref().map(summarize),
+        cheaper_redundancy: (policies.as_deref().filter(is_cheaper))
+            .map(|_| chosen.describe_redundancy()),
+        conversion_gain,
         statistics,
         map: MapReport::new(&map),
         source: StatusSource::Leader { data },
@@ -140,6 +169,9 @@ pub async fn fetch_last_known_status(cluster: &ClusterClient) -> Option<StatusRe
     let answered_by = known.node.to_string();
     Some(StatusReport {
         health: known.health,
+        redundancy: None,
+        cheaper_redundancy: None,
+        conversion_gain: None,
         statistics: Statistics {
             unknown_shards: SHARD_COUNT,
             ..Statistics::default()
@@ -239,6 +271,22 @@ impl Display for StatusReport {
             let (class, total) = (usage.class, show_size(usage.capacity_bytes));
             writeln!(f, "{class}: {used} used, {available} available of {total}")?;
         }
+        if let Some(redundancy) = &self.redundancy {
+            writeln!(f, "redundancy: {}", redundancy.text)?;
+            if let Some(words) = &self.cheaper_redundancy {
+                writeln!(f, "  after `eggscli policy set / redundancy`, new {words}")?;
+            }
+            (self.conversion_gain.iter()).try_for_each(|gain| writeln!(f, "  {gain}"))?;
+            write!(f, "writable: {}", show_size(redundancy.writable_bytes))?;
+            if redundancy.reserved_bytes > 0 {
+                let reserved = show_size(redundancy.reserved_bytes);
+                write!(f, ", besides {reserved} that are kept for repair")?;
+            }
+            match &redundancy.limited_by {
+                Some(domain) => writeln!(f, "; limited by {domain}, so add disks there")?,
+                None => writeln!(f)?,
+            }
+        }
         // The map keeps the last leader of a group, also after its death.
         let (up, down): (Vec<_>, Vec<_>) = self
             .map
@@ -317,6 +365,9 @@ mod tests {
     fn status_without_leader_is_degraded_and_has_flat_json() {
         let answered_by = "shuckle1".into();
         let report = StatusReport {
+            redundancy: None,
+            cheaper_redundancy: None,
+            conversion_gain: None,
             health: HealthReport::from_findings(Vec::new()),
             statistics: Statistics::default(),
             map: MapReport::new(&ClusterMap::default()),

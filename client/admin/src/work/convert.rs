@@ -4,12 +4,14 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::path::Path;
+use std::time::Duration;
 
 use eggs_client::Client;
-use eggs_client::maintenance::{ClassDomains, ConversionWalk, OutdatedFile};
+use eggs_client::maintenance::{ConversionWalk, OutdatedFile};
 use eggs_proto::conversion::ConversionScope;
+use eggs_proto::redundancy::{ExtentForm, Losses, Topology};
 use eggs_proto::settings::SettingChange;
-use eggs_proto::{Scheme, StorageClass};
+use eggs_proto::{InodeId, StorageClass};
 use serde::Serialize;
 
 use crate::error::{AdminResult, ErrorContext as _, reject};
@@ -75,7 +77,7 @@ pub async fn start_conversion(client: &Client, path: &Path) -> AdminResult<Chang
     let policies = client.policies(scope.dir).await.context(&action)?;
     let change = SettingChange::Convert { scope, path };
     client.change_setting(change).await.context(action)?;
-    let warning = check_width(client, policies.extent.rows.iter().map(|row| row.scheme));
+    let warning = check_width(client, policies.all_plans().map(|plan| plan.form()));
     let mut message =
         format!("the collectors convert {shown}; `eggscli gc status` shows their progress");
     message.extend(warning.iter().map(|warning| format!("\n{warning}")));
@@ -129,9 +131,9 @@ pub async fn preview_conversion(
     }
     let totals = totals.take();
     preview.files = totals.files;
-    preview.warning = check_width(client, totals.bytes.keys().map(|[_, (scheme, _)]| *scheme));
+    preview.warning = check_width(client, totals.bytes.keys().map(|[_, (form, _)]| *form));
     for (layouts, [bytes, physical_bytes, physical_bytes_after]) in totals.bytes {
-        let [from, to] = layouts.map(|(scheme, class)| format!("{scheme} on {class}"));
+        let [from, to] = layouts.map(|(form, class)| format!("{} on {class}", form.scheme));
         preview.bytes = preview.bytes.saturating_add(bytes);
         preview.changes.push(LayoutChange {
             from,
@@ -144,11 +146,82 @@ pub async fn preview_conversion(
     Ok(preview)
 }
 
+/// What a conversion would gain, judged by the first large files of the tree.
+#[derive(Debug, Serialize)]
+pub struct ConversionGain {
+    examined: usize,
+    /// The examined files that do not follow their policies.
+    files: u64,
+    physical_bytes: u64,
+    physical_bytes_after: u64,
+    /// What those files survive at least, now and afterwards.
+    survive: Losses,
+    survive_after: Losses,
+}
+
+/// Examines a few large files. Returns `None` unless a conversion makes them smaller or safer.
+///
+/// It takes a second at most, whatever the size of the tree, and leaves out what it cannot read.
+pub(crate) async fn sample_conversion(client: &Client) -> Option<ConversionGain> {
+    const FILES_MAX: usize = 32;
+    const PAGES_MAX: usize = 64;
+    const LARGE_BYTES: u64 = 1 << 20;
+    let (dir, file) = (InodeId::ROOT, None);
+    let mut walk = ConversionWalk::new(ConversionScope { dir, file });
+    let (totals, mut examined) = (RefCell::<OutdatedTotals>::default(), 0);
+    let sampling = async {
+        for _ in 0..PAGES_MAX {
+            let Some(Ok(mut batch)) = walk.next_batch(client).await else {
+                return;
+            };
+            batch.retain_larger(LARGE_BYTES, FILES_MAX - examined);
+            examined += batch.files();
+            let add_file = async |file: OutdatedFile| totals.borrow_mut().add_file(&file);
+            batch.visit_outdated(client, add_file).await;
+            if examined == FILES_MAX {
+                return;
+            }
+        }
+    };
+    let _is_partial = tokio::time::timeout(Duration::from_secs(1), Box::pin(sampling)).await;
+    let OutdatedTotals { files, bytes } = totals.take();
+    let sum = |at: usize| bytes.values().map(|sums| sums[at]).sum();
+    let promise = |at: usize| bytes.keys().map(|forms| forms[at].0.promise()).min();
+    let gain = ConversionGain {
+        examined,
+        files,
+        physical_bytes: sum(1),
+        physical_bytes_after: sum(2),
+        survive: promise(0)?,
+        survive_after: promise(1)?,
+    };
+    let is_gain =
+        gain.physical_bytes_after < gain.physical_bytes || gain.survive_after > gain.survive;
+    is_gain.then_some(gain)
+}
+
+impl Display for ConversionGain {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (files, examined) = (self.files, self.examined);
+        let [before, after] = [self.physical_bytes, self.physical_bytes_after].map(show_size);
+        write!(
+            f,
+            "{files} of {examined} examined files have an older form: after `eggscli gc convert /` \
+             they take {after} instead of {before}"
+        )?;
+        let (before, after) = (self.survive, self.survive_after);
+        if before != after {
+            write!(f, ", and survive the loss of {after} instead of {before}")?;
+        }
+        Ok(())
+    }
+}
+
 #[derive(Default)]
 struct OutdatedTotals {
     files: u64,
     /// Bytes of content, and their space before and after, by the old and the new layout.
-    bytes: BTreeMap<[(Scheme, StorageClass); 2], [u64; 3]>,
+    bytes: BTreeMap<[(ExtentForm, StorageClass); 2], [u64; 3]>,
 }
 
 impl OutdatedTotals {
@@ -156,7 +229,8 @@ impl OutdatedTotals {
         self.files += u64::from(file.is_first);
         for outdated in &file.extents {
             let (extent, after) = (&outdated.extent, outdated.layout().physical_bytes());
-            let layouts = [outdated.stored, (outdated.plan.scheme, outdated.plan.class)];
+            let (stored, plan) = (outdated.stored, outdated.plan);
+            let layouts = [(stored.form, stored.class), (plan.form(), plan.class())];
             let sums = self.bytes.entry(layouts).or_default().iter_mut();
             for (sum, bytes) in sums.zip([extent.size, extent.physical_bytes(), after]) {
                 *sum = sum.saturating_add(bytes);
@@ -180,11 +254,11 @@ async fn resolve_scope(client: &Client, path: &Path) -> AdminResult<ConversionSc
 }
 
 /// Returns a warning if the widest scheme needs more failure domains than the cluster has.
-fn check_width(client: &Client, schemes: impl Iterator<Item = Scheme>) -> Option<String> {
-    let widest = schemes.max_by_key(|scheme| scheme.blocks())?;
+fn check_width(client: &Client, forms: impl Iterator<Item = ExtentForm>) -> Option<String> {
+    let widest = forms.max_by_key(|form| form.domains())?;
     let (needed, domains) = (
-        widest.blocks(),
-        ClassDomains::from_map(&client.map()).max_domains(),
+        widest.domains(),
+        Topology::from_map(&client.map()).domains(),
     );
     (needed > domains).then_some(format!(
         "warning: {widest} needs {needed} failure domains, and the cluster has {domains}; such \

@@ -1,6 +1,6 @@
 //! Observes and controls the background work of the garbage collectors.
 
-mod convert;
+pub(crate) mod convert;
 mod scrub;
 mod status;
 

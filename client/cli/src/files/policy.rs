@@ -5,8 +5,10 @@ use std::ffi::{OsStr, OsString};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use eggs_admin::ErrorContext as _;
 use eggs_admin::format::time::show_span;
+use eggs_admin::redundancy::fit_policy;
 use eggs_admin::reports::policy::{PolicyReport, SCHEDULE_POLICY, list_policies};
 use eggs_client::PathContext as _;
+use eggs_proto::redundancy::{Losses, RedundancyPolicy, SmallFiles};
 use eggs_proto::registry::{ReportScheduledJob, ScheduledJob, ScheduledJobKind};
 use eggs_proto::snapshot::{SCHEDULE_MS_MIN, SNAPSHOTS_MAX, SnapshotSchedule};
 use eggs_proto::units::{parse_size, parse_span};
@@ -18,6 +20,7 @@ use eggs_proto::{
 use super::snapshot::resolve_tree;
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
+use crate::operate::values::run_mode;
 use crate::output::VerbResult;
 use crate::progress::count_bar;
 
@@ -38,6 +41,10 @@ pub(crate) enum PolicyVerb {
         path: OsString,
         #[command(subcommand)]
         policy: PolicySetting,
+        /// Set an extent or redundancy policy even if files could not be written while a host is
+        /// down.
+        #[arg(long, global = true)]
+        yes: bool,
     },
     /// Remove a policy from a directory, which then inherits it from its parent. Shortening the
     /// retention needs the cluster secret.
@@ -59,6 +66,7 @@ pub(crate) enum SettingKind {
 
 const KINDS: &[(&str, SettingKind)] = &[
     ("retention", SettingKind::Policy(PolicyKind::Retention)),
+    ("redundancy", SettingKind::Policy(PolicyKind::Extent)),
     ("extent", SettingKind::Policy(PolicyKind::Extent)),
     ("class", SettingKind::Policy(PolicyKind::Class)),
     ("stripe", SettingKind::Policy(PolicyKind::Stripe)),
@@ -73,6 +81,8 @@ const EDIT_STATES: &[(&str, EditPolicy)] = &[
     ("append", EditPolicy::Append),
     ("on", EditPolicy::On),
 ];
+const SMALL_FILES: &[(&str, SmallFiles)] =
+    &[("fast", SmallFiles::Fast), ("compact", SmallFiles::Compact)];
 const DURABILITIES: &[(&str, DurabilityPolicy)] = &[
     ("close", DurabilityPolicy::Close),
     ("fsync", DurabilityPolicy::Fsync),
@@ -107,7 +117,20 @@ pub(crate) enum PolicyValue {
         #[arg(long)]
         versions: Option<u32>,
     },
-    /// The erasure scheme for each extent size.
+    /// Which losses files survive. EggsFS chooses the erasure schemes for them. Without options,
+    /// that depends on the number of hosts. This replaces an `extent` policy.
+    Redundancy {
+        /// The number of hosts (failure domains) that may be lost together.
+        #[arg(long, value_name = "COUNT")]
+        hosts: Option<u8>,
+        /// The number of disks that may be lost besides.
+        #[arg(long, value_name = "COUNT")]
+        disks: Option<u8>,
+        /// `fast`: one request reads a file of up to 1M. `compact`: it takes less space.
+        #[arg(long, value_parser = one_of(SMALL_FILES), default_value = "fast")]
+        small_files: SmallFiles,
+    },
+    /// The erasure scheme for each extent size. This replaces a `redundancy` policy.
     Extent {
         /// Rows of MAXIMUM_SIZE=DATA+PARITY, such as 64K=1+4,1M=4+4,20M=10+4.
         #[arg(value_parser = parse_rows)]
@@ -201,6 +224,7 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
                     every: every_ms,
                     keep,
                 },
+            ..
         } => set_schedule(context, &path, Some(SnapshotSchedule { every_ms, keep })).await,
         PolicyVerb::Clear {
             path,
@@ -209,13 +233,20 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
         PolicyVerb::Set {
             path,
             policy: PolicySetting::Policy(policy),
+            yes,
         } => {
             let policy = Policy::from(policy);
             let invalid = |why| VerbFailure::usage(format!("cannot set this policy: {why}"));
             policy.validate().map_err(invalid)?;
             let dir = context.resolve_directory(&path, "set a policy of").await?;
+            let policy = fit_policy(client, policy, run_mode(yes)).await?;
+            let is_shared = matches!(policy, Policy::Redundancy(RedundancyPolicy::Listed { .. }));
             let set = client.set_policy(dir.inode, policy).await;
-            set.with_path("set a policy of", path)?;
+            set.with_path("set a policy of", &path)?;
+            if is_shared && let Ok(policies) = client.policies(dir.inode).await {
+                let words = policies.describe_redundancy();
+                eprintln!("eggscli: several blocks of an extent will share a host, so {words}");
+            }
             wait_for_clients().await
         }
         PolicyVerb::Clear {
@@ -267,6 +298,20 @@ impl From<PolicyValue> for Policy {
                 versioned: false,
             }),
             PolicyValue::Extent { rows } => Self::Extent(rows),
+            PolicyValue::Redundancy {
+                hosts,
+                disks,
+                small_files,
+            } => {
+                let losses = hosts.or(disks).map(|_| Losses {
+                    domains: hosts.unwrap_or(0),
+                    disks: disks.unwrap_or(0),
+                });
+                Self::Redundancy(RedundancyPolicy::Survive {
+                    losses,
+                    small_files,
+                })
+            }
             PolicyValue::Class { flash_max } => Self::Class(ClassPolicy {
                 flash_bytes_max: flash_max,
             }),

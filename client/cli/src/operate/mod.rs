@@ -14,7 +14,7 @@ mod mirror;
 mod secret;
 mod status;
 mod upgrade;
-mod values;
+pub(crate) mod values;
 
 use crate::args::SecretUse;
 use crate::context::CommandSession;

@@ -18,6 +18,6 @@ pub(super) fn parse_bandwidth(text: &str, unset: &str) -> Result<RateArgument, S
 }
 
 /// Without its confirming option, a verb is a dry run.
-pub(super) const fn run_mode(yes: bool) -> RunMode {
+pub(crate) const fn run_mode(yes: bool) -> RunMode {
     if yes { RunMode::Do } else { RunMode::Plan }
 }

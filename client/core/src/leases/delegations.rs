@@ -146,6 +146,7 @@ impl Inner {
         self.await_queue(match query {
             ShardQuery::Lookup { name, .. } => QueueNeed::Name(dir, name),
             ShardQuery::Directory { .. }
+            | ShardQuery::Policies { .. }
             | ShardQuery::GetXattr { .. }
             | ShardQuery::ListXattrs { .. } => QueueNeed::Existence(dir),
             _other => QueueNeed::Directory(dir),

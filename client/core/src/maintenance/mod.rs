@@ -4,7 +4,9 @@ mod convert;
 mod damage;
 mod repair;
 
-pub use convert::{ClassDomains, ConversionBatch, ConversionWalk, OutdatedExtent, OutdatedFile};
+pub use convert::{
+    ConversionBatch, ConversionWalk, OutdatedExtent, OutdatedFile, ReformCause, StoredForm,
+};
 pub use damage::{
     BlockCondition, DamageCensus, DamageSearch, DamagedFile, ExtentCheck, FileName, NameKind,
     marks_for,

@@ -179,7 +179,7 @@ impl Inner {
         dir: InodeId,
         deadline: Deadline,
     ) -> Result<DirectoryInfo, ClientError> {
-        let query = ShardQuery::Directory { dir };
+        let query = ShardQuery::directory(dir, self.cluster.map().level);
         self.query(dir.shard(), query, deadline).await
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_cluster::Deadline;
+use eggs_proto::redundancy::UsableSpace;
 use eggs_proto::shard::{ChangeRequest, ClearPolicy, SetPolicy};
 use eggs_proto::{DEPTH_MAX, InodeId, Policy, PolicyKind, PolicySet, Refusal};
 use parking_lot::Mutex;
@@ -67,6 +68,17 @@ impl Client {
     /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn policies(&self, dir: InodeId) -> Result<Arc<PolicySet>, ClientError> {
         self.inner.policies(dir, self.deadline()).await
+    }
+
+    /// Returns how much more content fits below a directory, with the redundancy of its policy.
+    /// Quotas do not count. The free space is as old as that of [`Client::statistics`].
+    ///
+    /// # Errors
+    /// As [`Client::policies`]. A retry is safe.
+    pub async fn usable_space(&self, dir: InodeId) -> Result<UsableSpace, ClientError> {
+        self.refresh_fills().await;
+        let policies = self.policies(dir).await?;
+        Ok(policies.usable_space(self.inner.cluster.known_cluster().topology()))
     }
 
     /// Returns the directory that each effective policy comes from.
@@ -139,15 +151,18 @@ impl Inner {
         if let Some(known) = get_fresh(&self.policies.effective, dir) {
             return Ok(known);
         }
+        if self.cluster.map().disks.is_empty() {
+            // The cluster is new, and the schemes depend on the disks that it has got since.
+            let _keeps_the_old_map = self.cluster.refresh_map(POLICY_LIFETIME).await;
+        }
         let chain = self.policy_chain(dir, deadline).await?;
         let oldest = chain
             .iter()
             .fold(Instant::now(), |at, (_, own)| at.min(own.taken));
-        let mut set = PolicySet::default();
-        for policy in chain.into_iter().rev().flat_map(|(_, own)| own.policies) {
-            set.set(policy);
-        }
-        let set = Arc::new(set);
+        self.cluster.refresh_if_stale();
+        let all = chain.into_iter().rev().flat_map(|(_, own)| own.policies);
+        let known = self.cluster.known_cluster();
+        let set = Arc::new(PolicySet::resolve(all, known.map.level, known.topology()));
         cache_value(&self.policies.effective, dir, oldest, set.clone());
         Ok(set)
     }

@@ -74,12 +74,7 @@ impl Client {
     /// # Errors
     /// None at present: [`Statistics::unknown_shards`] counts the shards that do not answer.
     pub async fn statistics(&self) -> Result<Statistics, ClientError> {
-        if self.inner.statistics.is_refresh_due() {
-            let refreshed = self.inner.cluster.refresh_with_fills(FILLS_FRESH / 2).await;
-            if let Err(error) = refreshed {
-                tracing::debug!(%error, "the free space may be outdated");
-            }
-        }
+        self.refresh_fills().await;
         let usages = match self.inner.statistics.fresh_usages() {
             Some(usages) => usages,
             None if self.inner.places.is_some() => BTreeMap::new(), // not for restricted clients
@@ -98,6 +93,15 @@ impl Client {
             sum.physical_bytes += usage.physical_bytes;
         }
         Ok(sum)
+    }
+
+    pub(super) async fn refresh_fills(&self) {
+        if self.inner.statistics.is_refresh_due() {
+            let refreshed = self.inner.cluster.refresh_with_fills(FILLS_FRESH / 2).await;
+            if let Err(error) = refreshed {
+                tracing::debug!(%error, "the free space may be outdated");
+            }
+        }
     }
 
     async fn ask_shards(&self) -> BTreeMap<ShardId, Usage> {

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
+use eggs_proto::block::{BlockRange, BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::trouble::{PathFault, Trouble};
 use eggs_proto::{BlockId, Checksum, DiskId, MessageKind, decode, encode};
 use eggs_rpc::{CallProgress, Payload, RpcError, Target};
@@ -97,12 +97,31 @@ impl Inner {
         checksum: Checksum,
         pages: Range<u32>,
     ) -> BlockRequest {
-        let (page, pages) = (pages.start, pages.end - pages.start);
+        let BlockRange {
+            block,
+            page,
+            pages,
+            checksum,
+        } = self.block_range(block, checksum, pages);
         BlockRequest::Read {
             disk_id,
             block,
             page,
             pages,
+            checksum,
+        }
+    }
+
+    pub(crate) fn block_range(
+        &self,
+        block: BlockId,
+        checksum: Checksum,
+        pages: Range<u32>,
+    ) -> BlockRange {
+        BlockRange {
+            block,
+            page: pages.start,
+            pages: pages.end - pages.start,
             checksum: self.places.is_some().then_some(checksum),
         }
     }

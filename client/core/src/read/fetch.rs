@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use eggs_cluster::Deadline;
-use eggs_proto::block::BlockReply;
+use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::{BlockState, Checksum, ExtentBlock, ExtentLayout, InodeId, PAGE_BYTES};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, sleep};
@@ -83,9 +83,13 @@ pub(super) struct ReadPages {
     pub(super) may_have_moved: bool,
 }
 
+/// Pages of a block, and their checksums.
+type FetchedPages = (Vec<Checksum>, PageBuffers);
+
+/// The result of one request, which may have asked for several blocks of its disk.
 struct FetchResult {
-    fetch: PageFetch,
-    result: Result<(Vec<Checksum>, PageBuffers), ClientError>,
+    fetches: Vec<PageFetch>,
+    result: Result<Vec<FetchedPages>, ClientError>,
 }
 
 /// Reads and verifies pages into `memory`, which has exactly the right capacity.
@@ -125,19 +129,25 @@ pub(super) async fn fetch_pages(
     slots: &mut ReadSlots,
     deadline: Deadline,
 ) -> Result<HedgedRead, ReadFailure> {
-    let mut may_recover = false;
+    let (mut may_recover, mut may_merge) = (false, true);
     let deadline = IdleDeadline::new(deadline);
     let (mut fetches, mut transfers, mut slow) = (FuturesUnordered::new(), Vec::new(), Vec::new());
     let hedge_after = inner.latencies.hedge_after();
     let hedge = sleep(hedge_after);
     tokio::pin!(hedge);
     loop {
-        for new in hedged_read.next_fetches() {
-            let pieces = buffers_for(&hedged_read, slots, new);
-            let bytes = u64::from(new.range.len()) * PAGE_BYTES as u64;
-            let transfer = Arc::new(inner.downloads.prepare_transfer(bytes));
-            transfers.push((new.index, Arc::downgrade(&transfer)));
-            fetches.push(fetch_block(inner, blocks, new, pieces, transfer, &deadline));
+        let disk_of = |fetch: &PageFetch| blocks.get(usize::from(fetch.index)).map(|it| it.disk_id);
+        let is_one_request = |a: &PageFetch, b: &PageFetch| may_merge && disk_of(a) == disk_of(b);
+        for new in hedged_read.next_fetches().chunk_by(is_one_request) {
+            let pieces = new.iter().map(|it| buffers_for(&hedged_read, slots, *it));
+            let pieces = pieces.collect();
+            let pages: u64 = new.iter().map(|it| u64::from(it.range.len())).sum();
+            let transfer = Arc::new(inner.downloads.prepare_transfer(pages * PAGE_BYTES as u64));
+            transfers.extend(new.iter().map(|it| (it.index, Arc::downgrade(&transfer))));
+            let new = new.to_vec();
+            fetches.push(fetch_blocks(
+                inner, blocks, new, pieces, transfer, &deadline,
+            ));
         }
         match hedged_read.progress() {
             ReadProgress::Enough => break,
@@ -153,7 +163,24 @@ pub(super) async fn fetch_pages(
         tokio::select! {
             biased;
             Some(finished) = fetches.next() => {
-                may_recover |= process_result(inner, place, blocks, &mut hedged_read, finished);
+                let FetchResult { fetches: asked, result } = finished;
+                match result {
+                    // The refusal does not say which block it is about, so ask for each one.
+                    Err(ClientError::Block { refusal, .. })
+                        if asked.len() > 1 && RefusedRead::from(&refusal).blames_block =>
+                    {
+                        asked.into_iter().for_each(|fetch| hedged_read.withdraw(fetch));
+                        may_merge = false;
+                    }
+                    result => {
+                        let mut pages = result.map(Vec::into_iter);
+                        for fetch in asked {
+                            let own = pages.as_mut().map(|it| it.next().unwrap_or_default());
+                            may_recover |=
+                                process_result(inner, place, blocks, &mut hedged_read, fetch, own);
+                        }
+                    }
+                }
             }
             () = &mut hedge => {
                 let running = transfers.iter().filter_map(|(index, it)| Some((*index, it.upgrade()?)));
@@ -245,51 +272,74 @@ fn buffers_for(hedged_read: &HedgedRead, slots: &mut ReadSlots, fetch: PageFetch
     }
 }
 
-async fn fetch_block(
+async fn fetch_blocks(
     inner: &Inner,
     blocks: &[ExtentBlock],
-    fetch: PageFetch,
-    pieces: PageBuffers,
+    fetches: Vec<PageFetch>,
+    pieces: Vec<PageBuffers>,
     transfer: Arc<LinkTransfer<'_>>,
     deadline: &IdleDeadline,
 ) -> FetchResult {
-    let result = match blocks.get(usize::from(fetch.index)) {
-        Some(block) => read_pages(inner, block, fetch.range, pieces, &transfer, deadline).await,
+    let wanted = fetches.iter().map(|fetch| {
+        let block = blocks.get(usize::from(fetch.index))?;
+        Some((block, fetch.range))
+    });
+    let result = match wanted.collect::<Option<Vec<_>>>() {
+        Some(wanted) => read_pages(inner, &wanted, pieces, &transfer, deadline).await,
         None => Err(ClientError::Protocol {
             what: "a shard".to_owned(),
         }),
     };
-    FetchResult { fetch, result }
+    FetchResult { fetches, result }
 }
 
+/// Reads pages of one or more blocks of the same disk, with one request.
 async fn read_pages(
     inner: &Inner,
-    block: &ExtentBlock,
-    range: PageRange,
-    pieces: PageBuffers,
+    wanted: &[(&ExtentBlock, PageRange)],
+    pieces: Vec<PageBuffers>,
     transfer: &LinkTransfer<'_>,
     deadline: &IdleDeadline,
-) -> Result<(Vec<Checksum>, PageBuffers), ClientError> {
-    let disk_id = block.disk_id;
+) -> Result<Vec<FetchedPages>, ClientError> {
+    let disk_id = wanted[0].0.disk_id;
     let late = || ClientError::Deadline {
         what: format!("disk {disk_id}"),
     };
     transfer.begin(deadline).await?;
     let until = inner.cluster.with_grace(deadline.get());
     let timeout = until.attempt_timeout(BLOCK_ATTEMPT).ok_or_else(late)?;
-    let pages = range.first..range.end;
-    let request = inner.read_request(disk_id, block.block, block.checksum, pages);
-    let (parts, outline) = pieces.into_parts();
+    let request = match wanted {
+        [(it, range)] => inner.read_request(disk_id, it.block, it.checksum, range.first..range.end),
+        several => {
+            let ranges = several.iter().map(|(it, range)| {
+                inner.block_range(it.block, it.checksum, range.first..range.end)
+            });
+            let ranges = ranges.collect();
+            BlockRequest::ReadMany { disk_id, ranges }
+        }
+    };
+    let (mut parts, mut outlines) = (Vec::new(), Vec::new());
+    for (own, outline) in pieces.into_iter().map(PageBuffers::into_parts) {
+        outlines.push((own.len(), outline));
+        parts.extend(own);
+    }
     let (began, progress) = (Instant::now(), transfer.progress());
     let call = inner.call_block_into(disk_id, &request, parts, timeout, &progress);
     let (reply, parts) = transfer.carry(deadline, call).await?;
     inner.latencies.record(began.elapsed());
-    match (reply, parts) {
-        (BlockReply::Pages { checksums }, Some(parts)) => {
-            Ok((checksums, outline.restore_buffers(parts)))
-        }
-        _other => Err(crate::raw::block::unexpected_reply(disk_id)),
-    }
+    let (BlockReply::Pages { checksums }, Some(parts)) = (reply, parts) else {
+        return Err(crate::raw::block::unexpected_reply(disk_id));
+    };
+    let (mut checksums, mut parts) = (checksums.into_iter(), parts.into_iter());
+    let all = wanted
+        .iter()
+        .zip(outlines)
+        .map(|((_, range), (count, outline))| {
+            let checksums = checksums.by_ref().take(range.len() as usize).collect();
+            let buffers = parts.by_ref().take(count).collect();
+            (checksums, outline.restore_buffers(buffers))
+        });
+    Ok(all.collect())
 }
 
 /// Processes a result. Returns true if it was a temporary failure.
@@ -298,9 +348,9 @@ fn process_result(
     place: ExtentPosition,
     blocks: &[ExtentBlock],
     hedged_read: &mut HedgedRead,
-    finished: FetchResult,
+    fetch: PageFetch,
+    result: Result<FetchedPages, &mut ClientError>,
 ) -> bool {
-    let FetchResult { fetch, result } = finished;
     let Some(block) = blocks.get(usize::from(fetch.index)) else {
         hedged_read.record_failure(fetch);
         return false;
@@ -317,7 +367,7 @@ fn process_result(
         Err(error) => {
             tracing::debug!(%disk_id, block = %name, %error, "cannot read a block");
             hedged_read.record_failure(fetch);
-            match &error {
+            match &*error {
                 ClientError::Block { refusal, .. } => {
                     let refused = RefusedRead::from(refusal);
                     if refused.blames_block {

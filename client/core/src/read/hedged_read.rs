@@ -99,6 +99,11 @@ impl HedgedRead {
         self.set_quality(fetch.index, SourceQuality::Gone);
     }
 
+    /// Forgets a request, so that the next plan repeats it.
+    pub(super) fn withdraw(&mut self, fetch: PageFetch) {
+        self.remove_in_flight(fetch);
+    }
+
     /// Marks the requests for a block as late, so that the next plan hedges them.
     pub(super) fn mark_late(&mut self, index: u8) {
         self.late.insert(index);

@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use eggs_proto::block::{BlockReply, BlockRequest, WriteOrder};
@@ -21,6 +22,38 @@ use crate::raw::block::unexpected_reply;
 
 /// Larger blocks get a file and a flush of their own, so they gain nothing.
 pub(super) const QUEUED_BYTES_MAX: usize = 64 << 10;
+
+/// How long the blocks of a bundle wait for each other. A narrow link may admit them one by one.
+const BUNDLE_WAIT: Duration = Duration::from_millis(20);
+/// A request takes no further blocks after so many bytes.
+const BATCH_BYTES_MAX: usize = WRITE_BLOCKS_MAX * QUEUED_BYTES_MAX;
+
+/// The first blocks of an extent, which share a disk. They travel in one request.
+pub(crate) struct BlockBundle {
+    count: u8,
+    queued: AtomicU8,
+    complete: CancellationToken,
+}
+
+impl BlockBundle {
+    pub(super) fn new(count: u8) -> Self {
+        Self {
+            count,
+            queued: AtomicU8::new(0),
+            complete: CancellationToken::new(),
+        }
+    }
+
+    pub(super) const fn contains(&self, index: u8) -> bool {
+        index < self.count
+    }
+
+    fn note_queued(&self) {
+        if self.queued.fetch_add(1, Ordering::Relaxed) == self.count - 1 {
+            self.complete.cancel();
+        }
+    }
+}
 
 type WriteResult = Result<MacTag, ClientError>;
 
@@ -45,20 +78,21 @@ struct QueuedBlock {
     reply: oneshot::Sender<WriteResult>,
     /// The signal of the group that was gathering when it came.
     start: Option<CancellationToken>,
+    /// The signal that its bundle is complete.
+    bundle: Option<CancellationToken>,
 }
 
 impl BlockQueues {
     /// The blocks of the next request. After `None`, the task has to end.
     async fn next_batch(&self, disk_id: DiskId) -> Option<Vec<QueuedBlock>> {
-        let start = self
-            .disks
-            .lock()
-            .get(&disk_id)?
-            .blocks
-            .first()
-            .and_then(|it| it.start.clone());
+        let signals = |it: &QueuedBlock| (it.start.clone(), it.bundle.clone());
+        let first = self.disks.lock().get(&disk_id)?.blocks.first().map(signals);
+        let (start, bundle) = first.unwrap_or_default();
         if let Some(start) = start {
             start.cancelled().await;
+        }
+        if let Some(bundle) = bundle.filter(|it| !it.is_cancelled()) {
+            let _goes_alone = tokio::time::timeout(BUNDLE_WAIT, bundle.cancelled()).await;
         }
         let mut all = self.disks.lock();
         let queue = &mut all.get_mut(&disk_id)?.blocks;
@@ -67,7 +101,13 @@ impl BlockQueues {
             all.remove(&disk_id);
             return None;
         }
-        Some(queue.drain(..queue.len().min(WRITE_BLOCKS_MAX)).collect())
+        let mut bytes = 0;
+        let fitting = queue.iter().take(WRITE_BLOCKS_MAX).take_while(|block| {
+            let fits = bytes < BATCH_BYTES_MAX;
+            bytes += block.bytes.len();
+            fits
+        });
+        Some(queue.drain(..fitting.count()).collect())
     }
 }
 
@@ -77,13 +117,14 @@ impl Inner {
         &self,
         order: WriteOrder,
         bytes: Payload,
+        bundle: Option<&BlockBundle>,
         timeout: Duration,
         watch: impl FnOnce(&CallProgress),
     ) -> WriteResult {
         let disk_id = order.facts.disk_id;
         let Some(inner) = self
             .shared_handle()
-            .filter(|_| bytes.len() <= QUEUED_BYTES_MAX)
+            .filter(|_| bundle.is_some() || bytes.len() <= QUEUED_BYTES_MAX)
         else {
             let progress = CallProgress::default();
             watch(&progress);
@@ -99,6 +140,7 @@ impl Inner {
             timeout,
             reply,
             start: self.block_queues.groups.start_signal(),
+            bundle: bundle.map(|it| it.complete.clone()),
         };
         {
             let mut queues = self.block_queues.disks.lock();
@@ -111,6 +153,7 @@ impl Inner {
             queue.blocks.push(block);
             watch(&queue.progress);
         }
+        bundle.inspect(|it| it.note_queued());
         replied
             .await
             .unwrap_or_else(|_| Err(ClientError::shutting_down()))

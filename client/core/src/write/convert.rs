@@ -10,13 +10,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use eggs_proto::shard::{ConvertExtent, ExtentProofs, PlacedBlock};
-use eggs_proto::{
-    BadPolicy, BlockState, Extent, ExtentBlock, ExtentBody, ExtentPlan, InodeId, Refusal,
-};
+use eggs_proto::{BlockState, Extent, ExtentBlock, ExtentBody, ExtentPlan, InodeId, Refusal};
 
 use super::chunk_pool::CHUNK_BYTES;
 use super::commit::NO_ATTRIBUTES;
-use super::encode::{EncodedExtent, encode};
+use super::encode::{EncodedExtent, encode_aside};
 use super::exclusions::avoided_disks;
 use super::rope::ChunkRope;
 use super::store_blocks::store_blocks;
@@ -137,10 +135,7 @@ impl Client {
         for chunk in content.chunks(CHUNK_BYTES) {
             rope.push(content.slice_ref(chunk));
         }
-        let chunks = self.inner.chunks.clone();
-        let work = tokio::task::spawn_blocking(move || encode(&rope, plan, &chunks));
-        let encoded = work.await.map_err(|_| ClientError::shutting_down())?;
-        encoded.map_err(|_| Refusal::BadPolicy(BadPolicy::Scheme).into())
+        encode_aside(rope, plan, &self.inner.chunks).await
     }
 
     /// Returns the new extent. Fails if the shard took the other class, or a block has no place.
@@ -163,7 +158,7 @@ impl Client {
             .pop()
             .ok_or_else(|| unexpected_reply(file.shard()))?;
         let has_class =
-            matches!(extent.body, ExtentBody::Blocks { class, .. } if class == plan.class);
+            matches!(extent.body, ExtentBody::Blocks { class, .. } if class == plan.class());
         let is_placed = |block: &&ExtentBlock| has_class && block.state == BlockState::Stored;
         check_complete(blocks_of(&extent).iter().filter(is_placed).count(), plan)?;
         Ok(extent)

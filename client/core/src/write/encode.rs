@@ -7,14 +7,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use eggs_erasure::{Codec, CodingError};
 use eggs_proto::shard::NewExtent;
-use eggs_proto::{BlockSum, Checksum, DiskId, ExtentLayout, ExtentPlan, StorageClass};
+use eggs_proto::{BadPolicy, BlockSum, Checksum, DiskId, ExtentLayout, ExtentPlan, Refusal};
 use eggs_rpc::Payload;
 
 use super::chunk_pool::{CHUNK_BYTES, Chunk, ChunkPool};
 use super::rope::ChunkRope;
+use crate::error::ClientError;
 
 /// Bytes of each cell to process at once, so that coding and checksums find them in the CPU cache.
 const STEP_BYTES: usize = 32 << 10;
+/// Larger extents are encoded on a blocking thread, in bytes.
+const ENCODE_ELSEWHERE: usize = 256 << 10;
 /// Padding of the last stripe.
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
 
@@ -22,7 +25,7 @@ static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
 #[derive(Clone, Debug)]
 pub(super) struct EncodedExtent {
     pub(super) size: u64,
-    pub(super) class: StorageClass,
+    pub(super) plan: ExtentPlan,
     pub(super) layout: ExtentLayout,
     /// `D` data blocks, then `P` parity blocks.
     pub(super) blocks: Vec<Payload>,
@@ -34,12 +37,28 @@ impl EncodedExtent {
     pub(super) fn to_request(&self, exclude: Vec<DiskId>) -> NewExtent {
         NewExtent {
             size: self.size,
-            class: self.class,
+            placement: self.plan.placement,
             layout: self.layout,
             checksums: self.checksums.clone(),
             exclude,
         }
     }
+}
+
+/// Like [`encode`], on a blocking thread unless the extent is small.
+pub(super) async fn encode_aside(
+    bytes: ChunkRope,
+    plan: ExtentPlan,
+    chunks: &Arc<ChunkPool>,
+) -> Result<EncodedExtent, ClientError> {
+    let encoded = if bytes.len() < ENCODE_ELSEWHERE {
+        encode(&bytes, plan, chunks)
+    } else {
+        let chunks = chunks.clone();
+        let work = tokio::task::spawn_blocking(move || encode(&bytes, plan, &chunks));
+        work.await.map_err(|_| ClientError::shutting_down())?
+    };
+    encoded.map_err(|_| Refusal::BadPolicy(BadPolicy::Scheme).into())
 }
 
 /// Lays out the bytes as the plan says, and adds parity.
@@ -57,7 +76,7 @@ pub(super) fn encode(
     };
     Ok(EncodedExtent {
         size,
-        class: plan.class,
+        plan,
         layout,
         blocks,
         checksums,

@@ -2,23 +2,11 @@
 //!
 //! **Invariant:** a slow disk is never excluded at the cost of redundancy.
 
-use std::collections::BTreeMap;
-
-use eggs_proto::{
-    Checksum, ClusterMap, DiskId, EXCLUDE_MAX, FailureDomainId, PLACEMENT_SLACK_BYTES, StorageClass,
-};
+use eggs_proto::redundancy::Occupancy;
+use eggs_proto::{Checksum, ClusterMap, DiskId, DiskInfo, EXCLUDE_MAX, ExtentPlan};
 
 use crate::client::Inner;
 use crate::health::{AvoidedDisks, NO_BLOCK, probe_disk};
-
-/// Requirements of an extent.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct PlacementNeeds {
-    pub(super) class: StorageClass,
-    pub(super) block_bytes: u64,
-    /// Number of blocks, each in its own failure domain.
-    pub(super) blocks: usize,
-}
 
 /// Returns the disks to avoid, and starts probes that are due.
 pub(super) fn avoided_disks(inner: &Inner) -> AvoidedDisks {
@@ -29,45 +17,56 @@ pub(super) fn avoided_disks(inner: &Inner) -> AvoidedDisks {
     avoided
 }
 
-/// Returns the disks to exclude for a new extent: all failed ones, and slow ones as long as
-/// enough failure domains remain.
+/// Returns the disks to exclude for a new extent with blocks of this size: all failed ones, and
+/// slow ones as long as each block has a place.
 pub(super) fn choose_exclusions(
     map: &ClusterMap,
-    needs: PlacementNeeds,
+    plan: ExtentPlan,
+    block_bytes: u64,
     avoided: &AvoidedDisks,
 ) -> Vec<DiskId> {
     let mut exclude = avoided.failed.clone();
-    if avoided.slow.is_empty() {
-        return exclude;
-    }
-    let mut domains: BTreeMap<FailureDomainId, usize> = BTreeMap::new();
-    let space = needs.block_bytes.saturating_add(PLACEMENT_SLACK_BYTES);
-    let usable = map.disks.iter().filter(|info| {
-        info.class == needs.class
-            && info.state.takes_writes()
-            && info.available_bytes >= space
-            && avoided.failed.binary_search(&info.disk_id).is_err()
-    });
-    for info in usable.clone() {
-        *domains.entry(info.domain).or_default() += 1;
-    }
-    let mut left = domains.len();
-    for info in usable.filter(|info| avoided.slow.binary_search(&info.disk_id).is_ok()) {
-        let of_domain = domains.entry(info.domain).or_default();
-        let takes_one = usize::from(*of_domain == 1);
-        if exclude.len() < EXCLUDE_MAX && left >= needs.blocks + takes_one {
-            exclude.push(info.disk_id);
-            *of_domain -= 1;
-            left -= takes_one;
+    let fits = |info: &DiskInfo| info.class == plan.class() && info.has_room_for(block_bytes);
+    for slow in &avoided.slow {
+        if exclude.len() < EXCLUDE_MAX && map.disk(*slow).is_some_and(fits) {
+            exclude.push(*slow);
+            let is_usable = |info: &DiskInfo| fits(info) && !exclude.contains(&info.disk_id);
+            if count_places(map, plan, is_usable) < plan.form().disks() {
+                exclude.pop();
+            }
         }
     }
     exclude.sort_unstable();
+    exclude.dedup();
     exclude
+}
+
+/// Returns the interim plan if so many disks are away that the extent would not survive the loss of
+/// a further failure domain. Full disks are no reason for it.
+pub(super) fn plan_around_outage(
+    map: &ClusterMap,
+    plan: ExtentPlan,
+    failed: &[DiskId],
+) -> Option<ExtentPlan> {
+    let interim = plan.to_interim()?;
+    let is_up = |info: &DiskInfo| {
+        info.class == plan.class() && info.state.takes_writes() && !failed.contains(&info.disk_id)
+    };
+    (count_places(map, plan, is_up) < plan.form().blocks_safe()).then_some(interim)
+}
+
+fn count_places(
+    map: &ClusterMap,
+    plan: ExtentPlan,
+    is_usable: impl Fn(&DiskInfo) -> bool,
+) -> usize {
+    let (form, disks) = (plan.form(), map.disks.iter());
+    Occupancy::empty(form.spread).count_places(disks.filter(|it| is_usable(it)), form.disks())
 }
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{DiskInfo, DiskState, NodeId, ProcessRole, Time};
+    use eggs_proto::{DiskState, FailureDomainId, NodeId, ProcessRole, Scheme, StorageClass, Time};
 
     use super::*;
 
@@ -100,12 +99,13 @@ mod tests {
             slow: ids(slow),
             probes_due: Vec::new(),
         };
-        let needs = PlacementNeeds {
-            class: StorageClass::Hdd,
-            block_bytes: 1 << 20,
-            blocks: 3,
+        let plan = ExtentPlan {
+            scheme: Scheme { data: 1, parity: 2 },
+            placement: StorageClass::Hdd.into(),
+            interim: None,
+            stripe_bytes: 1 << 20,
         };
-        let excluded = choose_exclusions(map, needs, &avoided);
+        let excluded = choose_exclusions(map, plan, 1 << 20, &avoided);
         excluded.into_iter().map(|disk_id| disk_id.0).collect()
     }
 

@@ -22,6 +22,7 @@ mod edit_plan;
 mod encode;
 mod exclusions;
 mod inode_pool;
+mod interim;
 mod piece;
 mod preallocations;
 mod prefetch_pool;

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use eggs_proto::shard::{NewExtent, PlacedBlock, PreallocateExtents, PreallocatedExtent};
 use eggs_proto::{
-    BadPolicy, InodeId, PAGE_BYTES, PREALLOCATED_BLOCK_BYTES_MAX, PREALLOCATION_EXTENTS_MAX,
-    Refusal, Scheme, ShardId, StorageClass,
+    BadPolicy, ExtentPlan, InodeId, PAGE_BYTES, PREALLOCATED_BLOCK_BYTES_MAX,
+    PREALLOCATION_EXTENTS_MAX, Refusal, ShardId,
 };
 use futures::future::BoxFuture;
 
@@ -21,7 +21,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::block_queue::QUEUED_BYTES_MAX;
 use super::encode::encode;
-use super::exclusions::{PlacementNeeds, avoided_disks, choose_exclusions};
+use super::exclusions::{avoided_disks, choose_exclusions, plan_around_outage};
+use super::interim::needs_interim_form;
 use super::piece::PieceContent;
 use super::prefetch_pool::{PoolSource, PrefetchPool};
 use super::store_blocks::store_blocks;
@@ -39,8 +40,7 @@ pub(crate) struct PreallocationPools(
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct PoolKey {
     shard: ShardId,
-    class: StorageClass,
-    scheme: Scheme,
+    plan: ExtentPlan,
 }
 
 /// A transient file with placed blocks. Dropping it aborts the file.
@@ -70,15 +70,11 @@ impl PoolSource for PreallocationSource {
     ) -> BoxFuture<'static, Result<Vec<BlockPreallocation>, ClientError>> {
         Box::pin(async move {
             let (Self { client, key, .. }, inner) = (&self, &self.client.inner);
-            let needs = PlacementNeeds {
-                class: key.class,
-                block_bytes: PAGE_BYTES as u64,
-                blocks: key.scheme.blocks(),
-            };
-            let exclude = choose_exclusions(&inner.cluster.map(), needs, &avoided_disks(inner));
+            let (map, plan) = (inner.cluster.map(), key.plan);
+            let exclude = choose_exclusions(&map, plan, PAGE_BYTES as u64, &avoided_disks(inner));
             let request = PreallocateExtents {
                 dir: inner.existing_directory(self.dir),
-                extent: NewExtent::for_preallocation(key.class, key.scheme, exclude),
+                extent: NewExtent::for_preallocation(plan.placement, plan.scheme, exclude),
                 count,
             };
             let preallocated =
@@ -114,10 +110,16 @@ impl FileWriter {
             return Ok(None);
         };
         let plan = policies.plan_extent(size);
+        let inner = &self.client.inner;
+        if plan.interim.is_some()
+            && plan_around_outage(&inner.cluster.map(), plan, &avoided_disks(inner).failed)
+                .is_some()
+        {
+            return Ok(None);
+        }
         let key = PoolKey {
             shard: self.shard,
-            class: plan.class,
-            scheme: plan.scheme,
+            plan,
         };
         let (client, dir) = (self.client.clone(), self.dir);
         let Some(BlockPreallocation { holder, placed }) =
@@ -132,17 +134,13 @@ impl FileWriter {
             return Ok(None);
         }
         let upload = Box::pin(store_blocks(&holder, 0, encoded, placed));
-        let proofs = match layout.block_bytes() <= QUEUED_BYTES_MAX as u64 {
-            true => {
-                self.client
-                    .inner
-                    .block_queues
-                    .groups
-                    .run_upload(upload)
-                    .await?
-                    .proofs
-            }
-            false => upload.await?.proofs,
+        let stored = match layout.block_bytes() <= QUEUED_BYTES_MAX as u64 {
+            true => (self.client.inner.block_queues.groups.run_upload(upload)).await,
+            false => upload.await,
+        };
+        let proofs = match stored {
+            Err(error) if needs_interim_form(plan, &error) => return Ok(None),
+            stored => stored?.proofs,
         };
         let holder = self.preallocation.insert(holder);
         Ok(Some(PreallocatedExtent {

@@ -1,6 +1,7 @@
 //! Gives an extent whose blocks are gone new ones, with a copy of its bytes. For servers (ADR 70).
 
 use eggs_proto::forward::ContentPiece;
+use eggs_proto::redundancy::{ExtentForm, Placement, PlacementRule, Spread};
 use eggs_proto::shard::{FoundContent, RelinkExtent};
 use eggs_proto::{Extent, ExtentBody, ExtentPlan, InodeId};
 
@@ -37,10 +38,21 @@ impl Client {
         else {
             return Err(ClientError::Damaged { file, offset });
         };
+        let (map, scheme) = (self.map(), layout.scheme);
+        let placement = match Spread::of_blocks(&map, scheme, blocks, &[]) {
+            Spread::APART => (*class).into(),
+            spread => Placement::Ruled(PlacementRule {
+                class: *class,
+                spread,
+                largest: ExtentForm { scheme, spread },
+                is_listed: false,
+            }),
+        };
         let plan = ExtentPlan {
-            scheme: layout.scheme,
-            class: *class,
-            stripe_bytes: layout.cell_bytes.saturating_mul(layout.scheme.data.into()),
+            scheme,
+            placement,
+            interim: None,
+            stripe_bytes: layout.cell_bytes.saturating_mul(scheme.data.into()),
         };
         let encoded = self.reencode_extent(content.into(), plan).await?;
         let (scratch, placed) = self.create_scratch(file, "restore", &encoded).await?;

@@ -5,12 +5,13 @@
 
 use std::ops::Range;
 
+use eggs_cluster::KnownCluster;
 use eggs_proto::shard::{ShareExtents, SharedExtents};
 use eggs_proto::{Extent, ExtentBody, InvalidArgument, PAGE_BYTES, PolicySet, Refusal};
 
 use super::writer::FileWriter;
 use crate::error::ClientError;
-use crate::maintenance::ClassDomains;
+use crate::maintenance::StoredForm;
 use crate::raw::shard::unexpected_reply;
 use crate::read::FileReader;
 
@@ -153,12 +154,13 @@ impl FileWriter {
             return Ok(range.start..end);
         }
         let policies = self.policies().await?;
-        let (full, mut domains) = (policies.extent_bytes_max(), None);
+        let (full, known) = (
+            policies.extent_bytes_max(),
+            self.client.inner.cluster.known_cluster(),
+        );
         while end < range.end {
             let extent = from.extent_at(end).await?;
-            let count =
-                || *domains.get_or_insert_with(|| ClassDomains::from_map(&self.client.map()));
-            if kinds == SharedKinds::Conforming && !matches_policy(&extent, &policies, count) {
+            if kinds == SharedKinds::Conforming && !matches_policy(&extent, &policies, &known) {
                 break;
             }
             match shared_part(&extent, end..range.end, full) {
@@ -212,19 +214,11 @@ impl FileWriter {
     }
 }
 
-/// Returns true if a writer would store an extent with the same scheme and class. Counting the
-/// domains reads the whole cluster map, so it happens only if the class differs.
-fn matches_policy(
-    extent: &Extent,
-    policies: &PolicySet,
-    domains: impl FnOnce() -> ClassDomains,
-) -> bool {
-    let ExtentBody::Blocks { class, layout, .. } = &extent.body else {
-        return false;
-    };
+/// Returns true if a writer would store an extent with the same scheme and class, and no safer.
+fn matches_policy(extent: &Extent, policies: &PolicySet, known: &KnownCluster) -> bool {
     let plan = policies.plan_extent(extent.size);
-    layout.scheme == plan.scheme
-        && (*class == plan.class || *class == domains().adapt_plan(plan).class)
+    let plan = plan.on_present_class(known.topology());
+    StoredForm::of_extent(&known.map, extent).is_some_and(|stored| stored.follows(plan))
 }
 
 /// Returns how many bytes of the extent to share if `rest` follows; 0 if copying is better.

@@ -1,85 +1,110 @@
-//! Counts the failure domains that could take blocks of slow disks.
+//! Counts the places that could take blocks of slow disks.
 //!
-//! **Invariant:** no more blocks move than there are spare domains, because a block without a new
+//! **Invariant:** no more blocks move than there are spare places, because a block without a new
 //! place is lost.
 
-use std::collections::BTreeSet;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use eggs_proto::redundancy::{ExtentForm, Occupancy, Spread};
 use eggs_proto::shard::PlacedBlock;
-use eggs_proto::{
-    ClusterMap, DiskId, DiskInfo, FailureDomainId, PLACEMENT_SLACK_BYTES, StorageClass,
-};
+use eggs_proto::{ClusterMap, DiskId, DiskInfo};
 
-/// Whether a spare domain was available.
+/// Whether a spare place was available.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SpareDomain {
     Taken,
     None,
 }
 
-/// Number of failure domains without a block of the extent that can take one.
+/// The further places that the spread of an extent permits.
 #[derive(Debug)]
-pub(super) struct SpareDomains(AtomicUsize);
+pub(super) struct SpareDomains {
+    left: AtomicUsize,
+    /// The disks on which the shard has placed the extent.
+    used: Vec<DiskId>,
+    /// The number of blocks that share the first disk. They move together, and need one place.
+    together: u8,
+    together_spare: OnceLock<SpareDomain>,
+}
 
 impl SpareDomains {
-    /// Counts the spare domains, at most one per block. Such a domain has a writable disk of the
-    /// same class with enough space that is not in `avoid`.
-    pub(super) fn count(map: &ClusterMap, placed: &[PlacedBlock], exclusions: &[DiskId]) -> Self {
-        let infos = || placed.iter().filter_map(|p| map.disk(p.facts.disk_id));
-        let mut used: BTreeSet<FailureDomainId> = infos().map(|info| info.domain).collect();
-        let Some(class) = infos().map(|info| info.class).next() else {
-            return Self(AtomicUsize::new(0));
-        };
-        let largest = placed.iter().map(|p| p.facts.size).max().unwrap_or(0);
-        let space = largest.saturating_add(PLACEMENT_SLACK_BYTES);
-        let count = map
-            .disks
-            .iter()
-            .filter(|info| takes_block(info, class, space, exclusions) && used.insert(info.domain))
-            .take(placed.len())
-            .count();
-        Self(AtomicUsize::new(count))
+    /// Counts the spare places, at most one per block. Each is a writable disk of the same class
+    /// with enough space that is not in `exclusions`.
+    pub(super) fn count(
+        map: &ClusterMap,
+        form: ExtentForm,
+        placed: &[PlacedBlock],
+        exclusions: &[DiskId],
+    ) -> Self {
+        let used = Vec::from_iter(placed.iter().map(|place| place.facts.disk_id));
+        let mut occupancy = Occupancy::empty(form.spread);
+        let infos = || used.iter().filter_map(|disk_id| map.disk(*disk_id));
+        infos().for_each(|info| occupancy.add(info));
+        let left = infos().zip(placed).next().map_or(0, |(own, place)| {
+            let others = map.disks.iter();
+            let others = others.filter(|it| can_replace(it, own, place, exclusions));
+            occupancy.count_places(others, placed.len())
+        });
+        let is_together = form.spread == Spread::DataTogether;
+        Self {
+            left: AtomicUsize::new(left),
+            used,
+            together: if is_together { form.scheme.data } else { 0 },
+            together_spare: OnceLock::new(),
+        }
     }
 
     /// Returns true if the failure domain of a block has another disk for it. Moving it there takes
-    /// no spare domain.
+    /// no spare place.
     pub(super) fn has_sibling(
+        &self,
         map: &ClusterMap,
         place: &PlacedBlock,
         exclusions: &[DiskId],
     ) -> bool {
-        let space = place.facts.size.saturating_add(PLACEMENT_SLACK_BYTES);
-        map.disk(place.facts.disk_id).is_some_and(|own| {
-            let mut others = map.disks.iter().filter(|it| it.disk_id != own.disk_id);
-            others
-                .any(|it| it.domain == own.domain && takes_block(it, own.class, space, exclusions))
-        })
+        let own = map.disk(place.facts.disk_id);
+        own.filter(|_| place.index >= self.together)
+            .is_some_and(|own| {
+                let mut others = map.disks.iter().filter(|it| it.domain == own.domain);
+                others.any(|it| {
+                    !self.used.contains(&it.disk_id) && can_replace(it, own, place, exclusions)
+                })
+            })
     }
 
-    /// Takes one spare domain, if any remains.
-    pub(super) fn take_spare(&self) -> SpareDomain {
+    /// Takes a spare place for the block at a position, if any remains.
+    pub(super) fn take_spare(&self, index: u8) -> SpareDomain {
         let one_less = |left: usize| left.checked_sub(1);
-        match self
-            .0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less)
+        let take = || match (self.left).fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less)
         {
             Ok(_) => SpareDomain::Taken,
             Err(_) => SpareDomain::None,
+        };
+        match index < self.together {
+            true => *self.together_spare.get_or_init(take),
+            false => take(),
         }
     }
 }
 
-fn takes_block(disk: &DiskInfo, class: StorageClass, space: u64, exclusions: &[DiskId]) -> bool {
-    disk.class == class
-        && disk.state.takes_writes()
-        && disk.available_bytes >= space
+fn can_replace(
+    disk: &DiskInfo,
+    own: &DiskInfo,
+    place: &PlacedBlock,
+    exclusions: &[DiskId],
+) -> bool {
+    disk.class == own.class
+        && disk.has_room_for(place.facts.size)
         && !exclusions.contains(&disk.disk_id)
 }
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{BlockFacts, BlockId, Checksum, DiskState, MacTag, NodeId, ProcessRole, Time};
+    use eggs_proto::{
+        BlockFacts, BlockId, Checksum, DiskState, FailureDomainId, MacTag, NodeId, ProcessRole,
+        Scheme, StorageClass, Time,
+    };
 
     use super::*;
 
@@ -130,8 +155,10 @@ mod tests {
             ..ClusterMap::default()
         };
         let count = |placed_on: &[u64], exclusions: &[DiskId]| {
-            let spares = SpareDomains::count(&map, &placed(placed_on), exclusions);
-            std::iter::from_fn(|| (spares.take_spare() == SpareDomain::Taken).then_some(())).count()
+            let form = ExtentForm::apart(Scheme { data: 1, parity: 3 });
+            let spares = SpareDomains::count(&map, form, &placed(placed_on), exclusions);
+            std::iter::from_fn(|| (spares.take_spare(0) == SpareDomain::Taken).then_some(()))
+                .count()
         };
         assert_eq!(count(&[10, 20], &[]), 2);
         assert_eq!(count(&[10, 20], &[DiskId(50)]), 1);

@@ -7,13 +7,15 @@
 use std::time::Duration;
 
 use eggs_proto::block::BlockRefusal;
+use eggs_proto::redundancy::{Spread, StoredBlocks};
 use eggs_proto::shard::{ExtentProofs, PlacedBlock, ReplaceBlocks};
-use eggs_proto::{Checksum, DiskId, EXCLUDE_MAX, MacTag, Refusal};
+use eggs_proto::{Checksum, DiskId, EXCLUDE_MAX, ExtentPlan, MacTag, Refusal};
 use eggs_rpc::Payload;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+use super::block_queue::BlockBundle;
 use super::encode::EncodedExtent;
 use super::exclusions::avoided_disks;
 use super::spare_domains::{SpareDomain, SpareDomains};
@@ -30,6 +32,8 @@ const TRIES_MAX: usize = 6;
 const RESTART_PAUSE: Duration = Duration::from_millis(500);
 
 /// Stores all blocks. Returns their proofs, which the next request takes to the shard.
+///
+/// Fails unless the stored blocks survive what a degraded write of their form must survive.
 pub(super) async fn store_blocks(
     transient: &TransientFile,
     offset: u64,
@@ -38,11 +42,12 @@ pub(super) async fn store_blocks(
 ) -> Result<ExtentProofs, ClientError> {
     let deadline = IdleDeadline::new(transient.client.deadline());
     let count = encoded.blocks.len();
-    let scheme = encoded.layout.scheme;
+    let (form, scheme) = (encoded.plan.form(), encoded.layout.scheme);
     let mut proofs: Vec<Option<MacTag>> = vec![None; count];
     let store = ExtentStore {
         spares: SpareDomains::count(
             &transient.client.inner.cluster.map(),
+            form,
             &placed,
             &to_avoid(transient),
         ),
@@ -50,7 +55,8 @@ pub(super) async fn store_blocks(
         offset,
         deadline,
         replacing: Mutex::new(()),
-        stragglers: StragglerDetector::new(scheme.blocks_min().max(usize::from(scheme.data))),
+        bundle: (form.spread == Spread::DataTogether).then(|| BlockBundle::new(scheme.data)),
+        stragglers: StragglerDetector::new(disks_awaited(encoded.plan)),
     };
     let mut writes: FuturesUnordered<_> = placed
         .into_iter()
@@ -61,11 +67,14 @@ pub(super) async fn store_blocks(
         })
         .collect();
     drop(encoded);
-    let mut problem = None;
+    let (mut problem, mut disks) = (None, Vec::new());
     let storing = async {
         while let Some(outcome) = writes.next().await {
             match outcome {
-                Ok((index, proof)) => proofs[usize::from(index)] = Some(proof),
+                Ok((place, proof)) => {
+                    proofs[usize::from(place.index)] = Some(proof);
+                    disks.push(place.facts.disk_id);
+                }
                 Err(error) => problem = Some(error),
             }
         }
@@ -76,24 +85,38 @@ pub(super) async fn store_blocks(
         never = transient.keep_alive_for_ever() => match never {},
     }
     drop(writes);
-    let stored = proofs.iter().flatten().count();
-    if stored < scheme.blocks_min() {
+    let (stored, map) = (disks.len(), transient.client.inner.cluster.map());
+    let is_safe = || {
+        let infos = disks.iter().filter_map(|disk_id| map.disk(*disk_id));
+        StoredBlocks::on_disks(scheme.data, infos).survives(form.promise_min())
+    };
+    if stored < count && !is_safe() {
         let too_few = ClientError::TooFewBlocks {
             file: transient.file,
             offset,
             found: stored,
-            needed: scheme.blocks_min(),
+            needed: scheme.blocks_min().max(stored + 1),
         };
         return Err(match problem {
             Some(ClientError::Refused(refusal)) => refusal.into(),
             Some(_) | None => too_few,
         });
     }
-    if stored < count {
+    if stored < count && form.spread != Spread::Interim {
         let file = transient.file;
         tracing::warn!(%file, offset, stored, count, "an extent is stored with less redundancy than its policy asks for");
     }
     Ok(ExtentProofs { offset, proofs })
+}
+
+/// On how many disks an extent must have blocks before the others count as stragglers.
+fn disks_awaited(plan: ExtentPlan) -> usize {
+    let form = plan.form();
+    match form.spread {
+        // Other forms have too few blocks left if one failure domain hangs.
+        Spread::PerDomain(_) if form.promise().domains > 1 => form.blocks_safe(),
+        Spread::PerDomain(_) | Spread::DataTogether | Spread::Interim => form.scheme.blocks_min(),
+    }
 }
 
 /// State of storing one extent.
@@ -103,6 +126,8 @@ struct ExtentStore<'a> {
     deadline: IdleDeadline,
     /// Serializes replacements, because the shard refuses concurrent ones for the same extent.
     replacing: Mutex<()>,
+    /// The data blocks, if they share a disk.
+    bundle: Option<BlockBundle>,
     stragglers: StragglerDetector,
     /// Failure domains that can take blocks of stragglers.
     spares: SpareDomains,
@@ -147,7 +172,7 @@ impl ExtentStore<'_> {
         mut place: PlacedBlock,
         block: Payload,
         checksum: Checksum,
-    ) -> Result<(u8, MacTag), ClientError> {
+    ) -> Result<(PlacedBlock, MacTag), ClientError> {
         let (mut tried, mut placed_at, mut renewals) = (Vec::new(), Instant::now(), 0);
         loop {
             // The shard does not know these for a preallocated block.
@@ -172,7 +197,7 @@ impl ExtentStore<'_> {
             let disk_health = &self.transient.client.inner.disk_health;
             let mut is_unanswered = false;
             let spare_domains = match self.try_disk(&mut place, block.clone(), attempt).await {
-                WriteOutcome::Proved(proof) => return Ok((place.index, proof)),
+                WriteOutcome::Proved(proof) => return Ok((place, proof)),
                 WriteOutcome::Outdated => {
                     place = self
                         .place_again(place.index, Vec::new())
@@ -204,7 +229,7 @@ impl ExtentStore<'_> {
                         error,
                         ClientError::Unreachable { .. } | ClientError::Deadline { .. }
                     );
-                    self.spares.take_spare()
+                    self.spares.take_spare(place.index)
                 }
             };
             let replaced = self.replace_disk(place.index, &tried, spare_domains).await;
@@ -251,7 +276,12 @@ impl ExtentStore<'_> {
         let outcome = self
             .write_or_overtake(place, block, &transfer, attempt)
             .await;
+        let is_bundled = self
+            .bundle
+            .as_ref()
+            .is_some_and(|it| it.contains(place.index));
         match outcome {
+            WriteOutcome::Proved(_) if is_bundled && place.index > 0 => {} // its disk counts once
             WriteOutcome::Proved(_) => self.stragglers.note_stored(began.elapsed()),
             WriteOutcome::Failed(ClientError::Block {
                 refusal: BlockRefusal::Expired,
@@ -276,7 +306,8 @@ impl ExtentStore<'_> {
         attempt: WriteAttempt<'_>,
     ) -> WriteOutcome {
         let inner = &self.transient.client.inner;
-        let writing = write_block(inner, place, block, transfer, attempt.deadline);
+        let bundle = self.bundle.as_ref().filter(|it| it.contains(place.index));
+        let writing = write_block(inner, place, block, bundle, transfer, attempt.deadline);
         let overtaking = async {
             if !attempt.is_last {
                 let lateness = self
@@ -289,12 +320,12 @@ impl ExtentStore<'_> {
                 // If a second disk of the host is late as well, the host is the cause.
                 let tries_sibling = attempt.is_first
                     && lateness == Lateness::Silent
-                    && SpareDomains::has_sibling(
+                    && self.spares.has_sibling(
                         &inner.cluster.map(),
                         place,
                         &to_avoid(self.transient),
                     );
-                if tries_sibling || self.spares.take_spare() == SpareDomain::Taken {
+                if tries_sibling || self.spares.take_spare(place.index) == SpareDomain::Taken {
                     return WriteOutcome::Overtaken;
                 }
             }

@@ -6,17 +6,17 @@ use std::sync::{Arc, OnceLock};
 use eggs_proto::shard::{
     AddExtent, AddHole, AddInline, ChangeRequest, ExtentProofs, NewExtent, PlacedBlock,
 };
-use eggs_proto::{BadPolicy, PolicySet, Refusal};
+use eggs_proto::{ExtentPlan, Refusal};
 use eggs_trace::{fallible_step, inherit};
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
 
-use super::encode::{EncodedExtent, encode};
-use super::exclusions::{PlacementNeeds, avoided_disks, choose_exclusions};
+use super::encode::{EncodedExtent, encode_aside};
+use super::exclusions::{avoided_disks, choose_exclusions, plan_around_outage};
+use super::interim::store_safely;
 use super::piece::PieceContent;
 use super::rope::ChunkRope;
-use super::store_blocks::store_blocks;
 use super::transient::{KEEP_ALIVE_PERIOD, NewFile, TransientFile};
 use super::uploader::{FilePiece, UploadJob, UploadProgress};
 use crate::error::ClientError;
@@ -24,8 +24,6 @@ use crate::error::ClientError;
 /// A file stores at least so many extents at once, and more if its round trips are long.
 const IN_FLIGHT_MIN: usize = 2;
 const IN_FLIGHT_MAX: usize = 16;
-/// Larger pieces are encoded on a blocking thread, in bytes.
-const ENCODE_ELSEWHERE: usize = 256 << 10;
 
 pub(super) struct UploadWorker {
     plan: NewFile,
@@ -156,12 +154,12 @@ impl UploadWorker {
                 let in_flight = (needed as usize / 2).clamp(IN_FLIGHT_MIN, IN_FLIGHT_MAX);
                 self.wait_for_stores(in_flight - 1).await;
                 self.progress.check()?;
-                let encoding = self.encode(bytes, piece.policies);
-                let encoded = fallible_step(|| "encode".to_owned(), encoding).await?;
-                let (transient, placed) = self.place_extent(offset, &encoded).await?;
+                let plan = piece.policies.plan_extent(bytes.len() as u64);
+                let (encoded, (transient, placed)) =
+                    self.begin_extent(offset, &bytes, plan).await?;
                 let progress = self.progress.clone();
                 self.stores.spawn(inherit(async move {
-                    let stored = store_blocks(&transient, offset, encoded, placed).await;
+                    let stored = store_safely(&transient, offset, bytes, encoded, placed).await;
                     stored.inspect(|_| progress.note_stored(offset))
                 }));
                 return Ok(());
@@ -179,20 +177,29 @@ impl UploadWorker {
         self.plan.client.shard_change(shard, change).await
     }
 
-    async fn encode(
-        &self,
-        bytes: ChunkRope,
-        policies: Arc<PolicySet>,
-    ) -> Result<EncodedExtent, ClientError> {
-        let chunks = self.plan.client.inner.chunks.clone();
-        let plan = policies.plan_extent(bytes.len() as u64);
-        let encoded = if bytes.len() < ENCODE_ELSEWHERE {
-            encode(&bytes, plan, &chunks)
-        } else {
-            let work = tokio::task::spawn_blocking(move || encode(&bytes, plan, &chunks));
-            work.await.map_err(|_| ClientError::shutting_down())?
-        };
-        encoded.map_err(|_| Refusal::BadPolicy(BadPolicy::Scheme).into())
+    /// Encodes an extent and lets the shard place it. During an outage it may get its interim form.
+    async fn begin_extent(
+        &mut self,
+        offset: u64,
+        bytes: &ChunkRope,
+        mut plan: ExtentPlan,
+    ) -> Result<(EncodedExtent, PlacedExtent), ClientError> {
+        let inner = self.plan.client.inner.clone();
+        if plan.interim.is_some() {
+            let failed = avoided_disks(&inner).failed;
+            plan = plan_around_outage(&inner.cluster.map(), plan, &failed).unwrap_or(plan);
+        }
+        loop {
+            let encoding = encode_aside(bytes.clone(), plan, &inner.chunks);
+            let encoded = fallible_step(|| "encode".to_owned(), encoding).await?;
+            match (self.place_extent(offset, &encoded).await, plan.to_interim()) {
+                (Err(ClientError::Refused(Refusal::UnsafePlacement)), Some(interim)) => {
+                    inner.cluster.refresh_soon();
+                    plan = interim;
+                }
+                (placed, _) => return Ok((encoded, placed?)),
+            }
+        }
     }
 
     /// Asks the shard to place the blocks. Avoids unhealthy disks if possible.
@@ -202,16 +209,14 @@ impl UploadWorker {
         encoded: &EncodedExtent,
     ) -> Result<PlacedExtent, ClientError> {
         let inner = &self.plan.client.inner;
-        let needs = PlacementNeeds {
-            class: encoded.class,
-            block_bytes: encoded.layout.block_bytes(),
-            blocks: encoded.layout.scheme.blocks(),
-        };
-        let exclude = choose_exclusions(&inner.cluster.map(), needs, &avoided_disks(inner));
+        let (map, block_bytes) = (inner.cluster.map(), encoded.layout.block_bytes());
+        let exclude = choose_exclusions(&map, encoded.plan, block_bytes, &avoided_disks(inner));
         let all_welcome = exclude.is_empty();
         let mut extent = encoded.to_request(exclude);
         match self.place_at(offset, extent.clone()).await {
-            Err(ClientError::Refused(Refusal::NoSpace { .. })) if !all_welcome => {
+            Err(ClientError::Refused(Refusal::NoSpace { .. } | Refusal::UnsafePlacement))
+                if !all_welcome =>
+            {
                 extent.exclude.clear();
                 self.place_at(offset, extent).await
             }

@@ -8,6 +8,7 @@ use eggs_proto::shard::PlacedBlock;
 use eggs_proto::{CAPABILITY_MS, MacTag};
 use eggs_rpc::{CallProgress, Payload};
 
+use super::block_queue::BlockBundle;
 use crate::client::Inner;
 use crate::error::ClientError;
 use crate::flow::{IdleDeadline, LinkTransfer};
@@ -23,6 +24,7 @@ pub(crate) async fn write_block(
     inner: &Inner,
     place: &PlacedBlock,
     block: Payload,
+    bundle: Option<&BlockBundle>,
     transfer: &LinkTransfer<'_>,
     deadline: &IdleDeadline,
 ) -> Result<MacTag, ClientError> {
@@ -47,7 +49,10 @@ pub(crate) async fn write_block(
             let watch = |progress: &CallProgress| {
                 watcher.inspect(|it| it.follow(progress.clone()));
             };
-            match inner.send_block(order, block.clone(), timeout, watch).await {
+            match inner
+                .send_block(order, block.clone(), bundle, timeout, watch)
+                .await
+            {
                 Err(ClientError::Block {
                     refusal: BlockRefusal::Overloaded,
                     ..

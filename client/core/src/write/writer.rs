@@ -458,7 +458,7 @@ fn spool_failed(error: std::io::Error) -> ClientError {
 /// Returns how many units of the memory pool chunk number `chunk` of an extent needs: itself and
 /// its part of the parity.
 fn budget_for(chunk: usize, policies: &PolicySet) -> u32 {
-    let scheme = policies.plan_extent(policies.extent_bytes_max()).scheme;
+    let scheme = policies.plan_largest().scheme;
     let data = usize::from(scheme.data);
     // Copies share the same memory.
     let blocks = if data == 1 { 1 } else { scheme.blocks() };

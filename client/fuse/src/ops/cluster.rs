@@ -57,9 +57,14 @@ impl FileSystem {
             (SpaceFigures { total, free }, used_files(quota))
         } else {
             let all = self.mount.client.statistics().await?;
-            let free = all.classes.iter().map(|it| it.available_bytes).sum();
+            let space = match self.mount.client.usable_space(dir).await {
+                // The directory is gone, or an identity may not search it.
+                Err(ClientError::Refused(_)) => self.mount.client.usable_space(self.root).await?,
+                space => space?,
+            };
             // Not the size of the disks, which others may fill and of which a part is kept free.
-            let total = free + all.classes.iter().map(|it| it.used_bytes).sum::<u64>();
+            let free = space.writable_bytes;
+            let total = free.saturating_add(space.stored_bytes);
             (SpaceFigures { total, free }, all.files + all.directories)
         };
         let limited = tightest(QuotaUse::free_files).map(|(it, free)| (used_files(it), free));

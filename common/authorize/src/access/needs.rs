@@ -197,7 +197,9 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
             ],
             _ => vec![Unrestricted],
         },
-        Q::Directory { dir } | Q::Settings { dir } => vec![Directory(*dir, Read)],
+        Q::Directory { dir } | Q::Settings { dir } | Q::Policies { dir } | Q::Forms { dir } => {
+            vec![Directory(*dir, Read)]
+        }
         // The shard leaves out values of extended attributes that the client may not read.
         Q::Stat { inode } | Q::ReadLink { inode } | Q::ListXattrs { inode } => {
             vec![Inode(*inode, InodeUse::Attributes, None)]
@@ -331,6 +333,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         | C::AddHole(_)
         | C::AddExtent(_)
         | C::ReplaceBlocks(_)
+        | C::RestartExtent(_)
         | C::CertifyExtent(_)
         | C::KeepAlive(_)
         | C::Commit(CommitContent { draft: Some(_), .. })
@@ -410,13 +413,14 @@ fn of_transaction(operation: &CdcOperation) -> Vec<AccessNeed> {
 }
 
 /// Returns true if restricted clients may send this request to a disk.
-pub const fn permits_block(request: &BlockRequest) -> bool {
+pub fn permits_block(request: &BlockRequest) -> bool {
     match request {
         // They need a capability of a shard, or the checksum that only a shard tells.
         BlockRequest::Write { .. }
         | BlockRequest::WriteMany { .. }
         | BlockRequest::Erase { .. } => true,
         BlockRequest::Read { checksum, .. } => checksum.is_some(),
+        BlockRequest::ReadMany { ranges, .. } => ranges.iter().all(|it| it.checksum.is_some()),
         // The disk checks the block itself, and answers the same in any case.
         BlockRequest::Report { .. } => true,
         // It returns the checksum.

@@ -188,7 +188,7 @@ impl AccessWatch {
             .map(|own| (own.kind(), own))
             .collect();
         for _ in 0..DEPTH_MAX {
-            let query = ShardQuery::Directory { dir };
+            let query = ShardQuery::directory(dir, self.cluster.map().level);
             let answer = ask_shard(&self.cluster, &query, deadline).await;
             let Ok(ShardReply::Directory(info)) = answer.map_err(unavailable_error)? else {
                 break;

@@ -2,12 +2,13 @@
 //!
 //! Reports name inodes, never paths. Paths change, and the health report is public.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 
 use super::LostDisks;
-use crate::{ClusterMap, DiskId, InodeId, NodeId, Policy, Scheme, ShardId, StorageClass, Time};
+use crate::redundancy::{ExtentForm, Topology};
+use crate::{
+    ClusterMap, DiskId, DiskInfo, InodeId, NodeId, Policy, Scheme, ShardId, StorageClass, Time,
+};
 
 /// Most files that the report of one shard names.
 pub const SHARD_EXAMPLES_MAX: usize = 3;
@@ -96,13 +97,14 @@ pub enum RefusedWrite {
 }
 
 impl RefusedWrite {
-    /// Explains the refusal of a new extent with the cluster map.
+    /// Explains the refusal of a new extent with the cluster map. The scheme has one block in each
+    /// failure domain.
     pub fn of_extent(map: &ClusterMap, scheme: Scheme, block_bytes: u64) -> Self {
+        let (topology, form) = (Topology::from_map(map), ExtentForm::apart(scheme));
         let has_room = |class| {
-            let disks = map.disks.iter().filter(|info| info.class == class);
-            let fitting = disks.filter(|info| info.has_room_for(block_bytes));
-            let domains: BTreeSet<_> = fitting.map(|info| info.domain).collect();
-            domains.len() >= scheme.blocks_min()
+            let fits = |info: &DiskInfo| info.class == class && info.has_room_for(block_bytes);
+            map.count_domains(fits, scheme.blocks_min()) == scheme.blocks_min()
+                && topology.of_class(class).has_room(form, form, block_bytes)
         };
         // Placement falls back to the other class.
         if has_room(StorageClass::Hdd) || has_room(StorageClass::Flash) {

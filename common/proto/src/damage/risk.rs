@@ -1,17 +1,14 @@
 //! Decides how many further losses an extent survives.
 //!
-//! The unit of loss is the failure domain. An extent is measured against its own scheme, so a later
-//! change of the policy endangers no file.
+//! An extent is measured against its own scheme and spread, so a later change of the policy or of
+//! the cluster endangers no file.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    BlockState, ClusterMap, DiskId, DiskInfo, DiskState, Extent, ExtentBody, FailureDomainId,
-    Scheme, StorageClass,
-};
+use crate::redundancy::{ExtentForm, Losses, Occupancy, Spread, StoredBlocks};
+use crate::{BlockState, ClusterMap, DiskId, DiskInfo, DiskState, Extent, ExtentBody, Scheme};
 
 /// A decommissioned disk is silent after so many milliseconds. Its state does not show that.
 const SILENT_MS: u64 = 10_000;
@@ -19,8 +16,10 @@ const SILENT_MS: u64 = 10_000;
 /// An extent that survives fewer losses than its scheme promises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExtentRisk {
-    /// How many more failure domains the extent can lose. `None` if it has lost too many blocks.
-    pub spare: Option<u8>,
+    /// What more the extent can lose. `None` if it has lost too many blocks.
+    pub spare: Option<Losses>,
+    /// What it survives with all its blocks.
+    pub promise: Losses,
     pub scheme: Scheme,
     /// Blocks that a check found corrupt or absent.
     pub damaged: u8,
@@ -28,7 +27,7 @@ pub struct ExtentRisk {
     pub missing: u8,
     /// Blocks on silent disks. They return with their disks.
     pub silent: u8,
-    /// Blocks in a failure domain that has another block of the extent.
+    /// Blocks in a failure domain that has too many blocks of the extent.
     pub crowded: u8,
     /// Whether the extent can be read, and enough failure domains take blocks to restore it.
     pub is_repairable: bool,
@@ -64,10 +63,8 @@ fn is_silent(map: &ClusterMap, info: &DiskInfo) -> bool {
 pub struct DiskFacts {
     map: Arc<ClusterMap>,
     suspects: Vec<DiskId>,
-    has_moved_disks: bool,
+    moved: Vec<DiskId>,
     lost_disks: LostDisks,
-    /// Failure domains that take blocks.
-    writable: BTreeMap<StorageClass, BTreeSet<FailureDomainId>>,
 }
 
 impl DiskFacts {
@@ -76,22 +73,17 @@ impl DiskFacts {
         let silent = map.disks.iter().filter(|info| is_silent(&map, info));
         let nowhere = std::iter::once(DiskId::NOWHERE);
         let suspects = nowhere.chain(silent.map(|info| info.disk_id)).collect();
-        let mut writable: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-        for info in map.disks.iter().filter(|info| info.state.takes_writes()) {
-            writable.entry(info.class).or_default().insert(info.domain);
-        }
         Self {
             suspects,
-            has_moved_disks: false,
+            moved: Vec::new(),
             lost_disks: LostDisks::from_map(&map),
-            writable,
             map,
         }
     }
 
     /// Adds a disk whose blocks may share a failure domain with others, because it has moved.
     pub fn add_moved_disk(&mut self, disk_id: DiskId) {
-        self.has_moved_disks = true;
+        self.moved.push(disk_id);
         if !self.suspects.contains(&disk_id) {
             self.suspects.push(disk_id);
         }
@@ -99,7 +91,7 @@ impl DiskFacts {
 
     /// Returns true after [`Self::add_moved_disk`]. Many files of the suspects are then safe.
     pub const fn has_moved_disks(&self) -> bool {
-        self.has_moved_disks
+        !self.moved.is_empty()
     }
 
     pub fn map(&self) -> &ClusterMap {
@@ -138,49 +130,52 @@ impl DiskFacts {
             return None;
         };
         let (mut damaged, mut missing, mut silent) = (0u8, 0u8, 0u8);
-        let mut domains: BTreeMap<FailureDomainId, u8> = BTreeMap::new();
+        let mut good = Vec::new();
         for block in blocks {
-            let count = match (block.state, self.live_disk(block.disk_id)) {
-                (BlockState::Damaged, _) => &mut damaged,
-                (BlockState::Missing | BlockState::Pending, _) => &mut missing,
-                (BlockState::Stored, None) => &mut silent,
-                (BlockState::Stored, Some(info)) => domains.entry(info.domain).or_default(),
-            };
-            *count = count.saturating_add(1);
+            match (block.state, self.live_disk(block.disk_id)) {
+                (BlockState::Damaged, _) => damaged += 1,
+                (BlockState::Missing | BlockState::Pending, _) => missing += 1,
+                (BlockState::Stored, None) => silent += 1,
+                (BlockState::Stored, Some(info)) => good.push(info),
+            }
+        }
+        let is_complete = good.len() == blocks.len();
+        if is_complete && !blocks.iter().any(|it| self.moved.contains(&it.disk_id)) {
+            return None;
         }
         let scheme = layout.scheme;
-        let crowded = domains.values().map(|count| count - 1);
-        let crowded = crowded.fold(0, u8::saturating_add);
-        let spare = spare_domains(domains.into_values().collect(), scheme);
-        let writable = self.writable.get(class).map_or(0, BTreeSet::len);
-        (spare < Some(scheme.parity)).then_some(ExtentRisk {
+        let spread = Spread::of_blocks(&self.map, scheme, blocks, &self.moved);
+        let form = ExtentForm { scheme, spread };
+        let spare = StoredBlocks::on_disks(scheme.data, good.iter().copied()).tolerance();
+        if is_complete && spare >= Some(form.promise()) {
+            return None;
+        }
+        good.sort_by_key(|info| info.disk_id);
+        good.dedup_by_key(|info| info.disk_id);
+        let uncrowded = Occupancy::empty(spread).count_places(good.iter().copied(), good.len());
+        let writable = self.map.disks.iter();
+        let writable = writable.filter(|it| it.class == *class && it.state.takes_writes());
+        let places = Occupancy::empty(spread).count_places(writable, form.disks());
+        Some(ExtentRisk {
             spare,
+            promise: form.promise(),
             scheme,
             damaged,
             missing,
             silent,
-            crowded,
-            is_repairable: spare.is_some() && writable >= scheme.blocks(),
+            crowded: (good.len() - uncrowded) as u8,
+            is_repairable: spare.is_some() && places == form.disks(),
         })
     }
-}
-
-/// Takes the number of good blocks in each failure domain. The fullest domains fail first.
-fn spare_domains(mut counts: Vec<u8>, scheme: Scheme) -> Option<u8> {
-    counts.sort_unstable();
-    let good = counts.iter().copied().fold(0, u8::saturating_add);
-    let mut surplus = good.checked_sub(scheme.data)?;
-    let mut spare = 0;
-    while let Some(left) = counts.pop().and_then(|count| surplus.checked_sub(count)) {
-        (surplus, spare) = (left, spare + 1);
-    }
-    Some(spare)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{BlockId, Checksum, ExtentBlock, ExtentLayout, NodeId, ProcessRole, Time};
+    use crate::{
+        BlockId, Checksum, ExtentBlock, ExtentLayout, FailureDomainId, NodeId, ProcessRole,
+        StorageClass, Time,
+    };
 
     /// Disk `n` is in the failure domain `domains[n - 1]`.
     fn map_of(domains: &[u32]) -> ClusterMap {
@@ -230,9 +225,16 @@ mod tests {
         DiskFacts::from_map(Arc::new(map.clone()))
     }
 
+    /// The risk of a complete extent after its first disks have moved.
+    fn after_move(domains: &[u32], data: u8, moved: u64) -> Option<ExtentRisk> {
+        let mut facts = facts(&map_of(domains));
+        (1..=moved).for_each(|id| facts.add_moved_disk(DiskId(id)));
+        facts.assess_risk(&extent(data, &".".repeat(domains.len())))
+    }
+
     fn spare(map: &ClusterMap, data: u8, states: &str) -> Option<Option<u8>> {
         let risk = facts(map).assess_risk(&extent(data, states));
-        risk.map(|risk| risk.spare)
+        risk.map(|risk| risk.spare.map(|spare| spare.domains))
     }
 
     #[test]
@@ -248,12 +250,13 @@ mod tests {
 
     #[test]
     fn blocks_in_one_failure_domain_fail_together() {
-        assert_eq!(spare(&map_of(&[1, 2, 1]), 1, "..."), Some(Some(1)));
-        assert_eq!(spare(&map_of(&[1, 1, 1]), 1, "..."), Some(Some(0)));
-        assert_eq!(spare(&map_of(&[1, 1, 2, 3]), 2, "...."), Some(Some(1)));
-        let map = map_of(&[1, 1, 1, 2]);
-        let risk = facts(&map).assess_risk(&extent(2, "....")).unwrap();
-        assert_eq!((risk.spare, risk.crowded), (Some(0), 2));
+        let spare = |domains: &[u32], data, moved| after_move(domains, data, moved)?.spare;
+        assert_eq!(spare(&[1, 2, 1], 1, 1), Some(Losses::ONE_DOMAIN));
+        assert_eq!(spare(&[1, 1, 1], 1, 2), Some(Losses::new(0, 2)));
+        assert_eq!(spare(&[1, 1, 2, 3], 2, 1), Some(Losses::ONE_DOMAIN));
+        assert_eq!(spare(&[1, 1, 2, 2, 3, 3], 3, 1), None, "it was placed so");
+        let risk = after_move(&[1, 1, 1, 2], 2, 2).unwrap();
+        assert_eq!((risk.spare, risk.crowded), (Some(Losses::new(0, 2)), 2));
         assert!(!risk.is_repairable, "two domains cannot hold four blocks");
     }
 
@@ -266,7 +269,7 @@ mod tests {
         map.time = Time(SILENT_MS);
         let facts = facts(&map);
         let risk = facts.assess_risk(&extent(1, "...")).unwrap();
-        assert_eq!((risk.spare, risk.silent), (Some(1), 1));
+        assert_eq!((risk.spare, risk.silent), (Some(Losses::ONE_DOMAIN), 1));
         assert!(risk.is_repairable);
         assert_eq!(facts.suspects(), [0, 1].map(DiskId));
         assert_ne!(facts.lost_disks(), LostDisks::default());

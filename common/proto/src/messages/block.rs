@@ -90,6 +90,23 @@ pub enum BlockRequest {
         /// 1 to `WRITE_BLOCKS_MAX` different blocks.
         orders: Vec<WriteOrder>,
     },
+    /// Like `Read`, for several blocks of one disk. It fails as a whole if one of them fails. The
+    /// reply has the pages in this order. It needs [`SHARED_DOMAINS`](crate::SHARED_DOMAINS). →
+    /// `Pages`
+    ReadMany {
+        disk_id: DiskId,
+        /// 1 to [`DATA_BLOCKS_MAX`](crate::DATA_BLOCKS_MAX).
+        ranges: Vec<BlockRange>,
+    },
+}
+
+/// Whole pages of one block. The fields are those of [`BlockRequest::Read`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlockRange {
+    pub block: BlockId,
+    pub page: u32,
+    pub pages: u32,
+    pub checksum: Option<Checksum>,
 }
 
 /// A certified order to write a block.

@@ -59,7 +59,7 @@ fn files_and_policies_are_pinned() {
         scheme: Scheme { data: 2, parity: 3 },
     };
     pin!(
-        Policy[Retention, Extent, Class, Stripe, Inline, Age, Edit, Durability],
+        Policy[Retention, Extent, Class, Stripe, Inline, Age, Edit, Durability, Redundancy],
         [
             Policy::Retention(RetentionPolicy { keep_ms: Some(1), keep_versions: None, versioned: true }),
             Policy::Extent(ExtentPolicy { rows: vec![row] }),
@@ -69,6 +69,7 @@ fn files_and_policies_are_pinned() {
             Policy::Age(eggs_proto::AgePolicy { hdd_after_ms: Some(1) }),
             Policy::Edit(eggs_proto::EditPolicy::On),
             Policy::Durability(eggs_proto::DurabilityPolicy::Fsync),
+            Policy::Redundancy(eggs_proto::redundancy::RedundancyPolicy::Survive { losses: Some(eggs_proto::redundancy::Losses { domains: 1, disks: 2 }), small_files: eggs_proto::redundancy::SmallFiles::Compact }),
         ],
         expect![[r#"
             Retention 0001010001
@@ -79,6 +80,7 @@ fn files_and_policies_are_pinned() {
             Age 050101
             Edit 0602
             Durability 0701
+            Redundancy 080001010201
         "#]]
     );
     pin!(

@@ -11,7 +11,7 @@ use crate::{bytes_of, golden_file, hex};
 fn block_messages_are_pinned() {
     let (disk_id, block) = (DISK, BLOCK);
     pin!(
-        BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, Locate, Describe, StoreForwards, ReadForwards, WriteMany],
+        BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, Locate, Describe, StoreForwards, ReadForwards, WriteMany, ReadMany],
         [
             BlockRequest::Write { facts: FACTS, expiry: Time(1), capability: TAG },
             BlockRequest::Read { disk_id, block, page: 1, pages: 2, checksum: Some(Checksum(11)) },
@@ -25,6 +25,7 @@ fn block_messages_are_pinned() {
             BlockRequest::StoreForwards { disk_id, forwards: vec![crate::values::forward()] },
             BlockRequest::ReadForwards { disk_id, from: 1 },
             BlockRequest::WriteMany { orders: vec![WriteOrder { facts: FACTS, expiry: Time(1), capability: TAG }] },
+            BlockRequest::ReadMany { disk_id, ranges: vec![eggs_proto::block::BlockRange { block, page: 1, pages: 2, checksum: None }] },
         ],
         golden_file("BlockRequest")
     );

@@ -17,7 +17,7 @@ fn refusals_are_pinned() {
             NoAttribute, AttributesFull, MetadataFull, CrossDirectory, TooManyLinks,
             QuotaExceeded, Denied, ShortensRetention, RetentionLocked, CrossesRetention,
             ReadOnly, NoSnapshot, SnapshotBusy, SnapshotName, TooManySnapshots, HasSnapshots,
-            CatalogHidden,
+            CatalogHidden, UnsafePlacement,
         ],
         [
             Refusal::NotFound,
@@ -63,6 +63,7 @@ fn refusals_are_pinned() {
             Refusal::TooManySnapshots,
             Refusal::HasSnapshots,
             Refusal::CatalogHidden,
+            Refusal::UnsafePlacement,
         ],
         expect![[r#"
             NotFound 00
@@ -104,6 +105,7 @@ fn refusals_are_pinned() {
             TooManySnapshots 24
             HasSnapshots 25
             CatalogHidden 26
+            UnsafePlacement 27
         "#]]
     );
     pin!(

@@ -95,7 +95,7 @@ fn shard_replies_are_pinned() {
             Owners, Sorted, Delegated,
             Snapshot, Frozen, Catalog, Snapshots, FrozenInodes, FrozenEntries, HeldSpace, Quotas,
             Removed, Renamed, Ancestors, Preallocated, ManyLeased, Quiet, Images, HoldingFiles, Settled,
-            Settings,
+            Settings, Forms,
         ],
         [
             ShardReply::Done,
@@ -175,6 +175,10 @@ fn shard_replies_are_pinned() {
                 use eggs_proto::DirectorySetting::*;
                 eggs_proto::DirectorySettings([RetentionLock, Audit, IdentityRoot, Quota, Policy, Schedule, Snapshots].into())
             }),
+            ShardReply::Forms(eggs_proto::redundancy::ExtentForms {
+                rows: eggs_proto::redundancy::RedundancyPolicy::default().forms(&Default::default())[..1].to_vec(),
+                space: eggs_proto::redundancy::UsableSpace { writable_bytes: 1, stored_bytes: 2, reserved_bytes: 3, limit: None },
+            }),
         ],
         expect![[r#"
             Done 00
@@ -230,6 +234,7 @@ fn shard_replies_are_pinned() {
             HoldingFiles 320181848080808080048186808080808008
             Settled 33018186808080808008
             Settings 340700010203040506
+            Forms 35018080040104000001010400010000010401000101040001000001020300
         "#]]
     );
 }

@@ -2,6 +2,7 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::fsck::{FsckCursor, ShardFix, TreeCursor};
+use eggs_proto::redundancy::{ExtentForm, Placement, PlacementRule, Spread};
 use eggs_proto::shard::{
     AbandonDirectory, AbandonedStep, AbortForeign, AbortTransient, AddExtent, AddHole, AddInline,
     AddReference, AdvanceTime, AssignToHdd, AttachDirectory, BeginCollect, BeginRepair,
@@ -42,7 +43,7 @@ fn shard_queries_are_pinned() {
             Fsck, Tree, FsckTrees, TestLock,
             Owners, ListSorted, VisitVersionDirectories,
             Catalog, VisitCatalogs, VisitSnapshots, DescribeFrozen, ListFrozen, HeldSpace,
-            Subdirectories, ListImages, HoldingFiles, Settings,
+            Subdirectories, ListImages, HoldingFiles, Settings, Policies, Forms,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -85,6 +86,8 @@ fn shard_queries_are_pinned() {
             ShardQuery::ListImages { dir: DIR, unless: Some(DIR), after: None },
             ShardQuery::HoldingFiles { file: FILE },
             ShardQuery::Settings { dir: DIR },
+            ShardQuery::Policies { dir: DIR },
+            ShardQuery::Forms { dir: DIR },
         ],
         golden_file("ShardQuery")
     );
@@ -137,7 +140,7 @@ fn shard_changes_are_pinned() {
     let replace = Replace::Files;
     let new_extent = NewExtent {
         size: 2,
-        class: StorageClass::Flash,
+        placement: StorageClass::Flash.into(),
         layout: LAYOUT,
         checksums: vec![Checksum(3)],
         exclude: vec![DISK],
@@ -200,7 +203,7 @@ fn shard_changes_are_pinned() {
             AllowLongLeases,
             BeginSnapshot, UpdateSnapshot, ScheduleSnapshots, FreezeInodes, RecordEntries,
             StoreDigests, ReleaseSnapshot,
-            MakeSubdirectory, RemoveSubdirectory, MoveFile, TraceAncestors, Delegate, Preallocate,
+            MakeSubdirectory, RemoveSubdirectory, MoveFile, TraceAncestors, Delegate, Preallocate, RestartExtent,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -337,7 +340,13 @@ fn shard_changes_are_pinned() {
             shard::MoveFile { source: place(), target: place(), replace: Replace::Files }.into(),
             shard::TraceAncestors { dir }.into(),
             shard::DelegateDirectories { holder: 8, directories: vec![dir] }.into(),
-            shard::PreallocateExtents { dir, extent: shard::NewExtent::for_preallocation(eggs_proto::StorageClass::Flash, eggs_proto::Scheme::new(1, 1).unwrap(), Vec::new()), count: 2 }.into(),
+            shard::PreallocateExtents { dir, extent: shard::NewExtent::for_preallocation(eggs_proto::StorageClass::Flash.into(), eggs_proto::Scheme::new(1, 1).unwrap(), Vec::new()), count: 2 }.into(),
+            {
+                let scheme = eggs_proto::Scheme::new(1, 3).unwrap();
+                let rule = PlacementRule { class: eggs_proto::StorageClass::Hdd, spread: Spread::Interim, largest: ExtentForm::apart(scheme), is_listed: false };
+                let extent = shard::NewExtent::for_preallocation(Placement::Ruled(rule), scheme, Vec::new());
+                shard::RestartExtent { file, cookie, offset: 1, extent }.into()
+            },
         ],
         golden_file("ShardChange")
     );

@@ -100,6 +100,8 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
         | Q::Stat { .. }
         | Q::Directory { .. }
         | Q::Settings { .. }
+        | Q::Policies { .. }
+        | Q::Forms { .. }
         | Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }

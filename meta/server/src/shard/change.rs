@@ -243,7 +243,7 @@ impl ShardService {
         let context = PrepareContext {
             map: &view.map,
             keys: &|service| view.keys.get(&service).cloned(),
-            most_free: view.most_free,
+            topology: view.topology(),
             weights: &self.weights.current(),
             entropy: rand::random(),
             origin: call.origin,

@@ -6,11 +6,9 @@ use std::time::Duration;
 
 use eggs_cluster::ClusterClient;
 use eggs_proto::damage::{DataEvent, RefusedWrite};
-use eggs_proto::shard::{
-    AddExtent, ClearPolicy, CreateWithExtent, DelegatedAction, LastContent, PreallocateExtents,
-    SetPolicy, ShardChange,
-};
-use eggs_proto::{ClusterMap, ExtentLayout, InodeId, PolicyKind, Refusal};
+use eggs_proto::registry::SchemeInUse;
+use eggs_proto::shard::{ClearPolicy, DelegatedAction, LastContent, SetPolicy, ShardChange};
+use eggs_proto::{ClusterMap, InodeId, PolicyKind, Refusal, Scheme};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -23,8 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// What the registry has to learn about a change, depending on its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WatchedChange {
-    /// A writer asks for the disks of a new extent, and accepts any.
-    NewExtent(ExtentLayout),
+    /// A writer asks for the disks of a new extent with blocks of so many bytes, and accepts any.
+    NewExtent(Scheme, u64),
     /// A writer asks for other disks, because its writes have failed.
     OtherDisks,
     /// The extent or class policy of a directory below the root changes.
@@ -65,11 +63,14 @@ impl WatchedChange {
                 lacks_proof.then_some(Self::DegradedWrite)
             }
             // A writer that has excluded disks asks again without exclusions.
-            ShardChange::AddExtent(AddExtent { extent, .. })
-            | ShardChange::Preallocate(PreallocateExtents { extent, .. })
-            | ShardChange::CreateWithExtent(CreateWithExtent { extent, .. }) => {
-                let layout = extent.layout;
-                extent.exclude.is_empty().then_some(Self::NewExtent(layout))
+            ShardChange::AddExtent(_)
+            | ShardChange::Preallocate(_)
+            | ShardChange::RestartExtent(_)
+            | ShardChange::CreateWithExtent(_) => {
+                let extent = change.new_extent().filter(|it| it.exclude.is_empty())?;
+                let (scheme, block_bytes) = (extent.layout.scheme, extent.layout.block_bytes());
+                let used = SchemeInUse::of_rule(scheme, extent.placement.to_rule(scheme))?;
+                Some(Self::NewExtent(used.scheme, block_bytes))
             }
             ShardChange::ReplaceBlocks(_) => Some(Self::OtherDisks),
             ShardChange::SetPolicy(SetPolicy { dir, policy: new }) => policy(*dir, new.kind()),
@@ -81,10 +82,9 @@ impl WatchedChange {
     pub fn to_event(self, refusal: Option<&Refusal>, map: &ClusterMap) -> Option<DataEvent> {
         let lacks_space = matches!(refusal, Some(Refusal::NoSpace { .. }));
         match self {
-            Self::NewExtent(layout) => lacks_space.then(|| {
-                let bytes = layout.block_bytes();
-                DataEvent::Refused(RefusedWrite::of_extent(map, layout.scheme, bytes))
-            }),
+            Self::NewExtent(scheme, bytes) => {
+                lacks_space.then(|| DataEvent::Refused(RefusedWrite::of_extent(map, scheme, bytes)))
+            }
             Self::OtherDisks => {
                 lacks_space.then_some(DataEvent::Refused(RefusedWrite::DisksFailed))
             }

@@ -8,6 +8,7 @@ mod context;
 mod cut;
 mod data_events;
 mod disk_weights;
+mod forms;
 mod leader;
 mod query;
 mod removal;

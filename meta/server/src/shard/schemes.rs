@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use eggs_cluster::SchemeNews;
+use eggs_proto::redundancy::Topology;
 use eggs_proto::registry::SchemeInUse;
-use eggs_proto::shard::{
-    AddExtent, ClearPolicy, CreateWithExtent, PreallocateExtents, SetPolicy, ShardChange,
-};
-use eggs_proto::{ClusterMap, DiskState, InodeId, Policy, PolicyKind, PolicySet, StorageClass};
+use eggs_proto::shard::{ClearPolicy, SetPolicy, ShardChange};
+use eggs_proto::{ClusterMap, InodeId, Policy, PolicyKind, PolicySet};
 use parking_lot::Mutex;
 
 /// Erasure schemes in use since the last report to the registry.
@@ -18,14 +17,9 @@ pub(super) struct SchemesInUse(Arc<Mutex<SchemeNews>>);
 /// The scheme of the blocks that a change adds. Repairs keep the scheme of the extent, so they
 /// return `None`.
 pub(super) fn stored_by(change: &ShardChange) -> Option<SchemeInUse> {
-    let (ShardChange::AddExtent(AddExtent { extent, .. })
-    | ShardChange::Preallocate(PreallocateExtents { extent, .. })
-    | ShardChange::CreateWithExtent(CreateWithExtent { extent, .. })) = change
-    else {
-        return None;
-    };
-    let (class, scheme) = (extent.class, extent.layout.scheme);
-    scheme.is_valid().then_some(SchemeInUse { class, scheme })
+    let extent = change.new_extent()?;
+    let scheme = extent.layout.scheme;
+    SchemeInUse::of_rule(scheme, extent.placement.to_rule(scheme))
 }
 
 /// Returns true if the change decides how files are stored that no other directory decides on.
@@ -43,29 +37,11 @@ pub(super) fn sets_root_policy(change: &ShardChange) -> bool {
 /// The schemes that files will use by the policies of the root directory, on the disks that the
 /// cluster has.
 pub(super) fn of_root(policies: Vec<Policy>, map: &ClusterMap) -> BTreeSet<SchemeInUse> {
-    let disks = map.disks.iter();
-    let present: BTreeSet<StorageClass> = disks
-        .filter(|info| info.state != DiskState::Decommissioned)
-        .map(|info| info.class)
-        .collect();
-    let mut set = PolicySet::default();
-    policies.into_iter().for_each(|policy| set.set(policy));
-    let mut schemes = BTreeSet::new();
-    let mut smallest = 1;
-    for row in &set.extent.rows {
-        for size in [smallest, row.extent_bytes_max] {
-            let plan = set.plan_extent(size);
-            let class = Some(&plan.class).filter(|class| present.contains(class));
-            if let Some(class) = class.or(present.first()) {
-                schemes.insert(SchemeInUse {
-                    class: *class,
-                    scheme: plan.scheme,
-                });
-            }
-        }
-        smallest = row.extent_bytes_max.saturating_add(1);
-    }
-    schemes
+    let topology = Topology::from_map(map);
+    let set = PolicySet::resolve(policies, map.level, &topology);
+    // Chosen schemes change as further disks register, so the registry derives them by itself.
+    let listed = set.all_plans().filter(|plan| plan.rule().is_listed);
+    SchemeInUse::of_plans(listed, &topology)
 }
 
 impl SchemesInUse {
@@ -91,6 +67,7 @@ mod tests {
         ClassPolicy, DiskId, DiskInfo, ExtentPolicy, ExtentRow, FailureDomainId, InodeKind, NodeId,
         ProcessRole, Scheme, ShardId, Time,
     };
+    use eggs_proto::{DiskState, StorageClass};
 
     use super::*;
 

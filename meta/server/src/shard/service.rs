@@ -20,6 +20,7 @@ use super::context::RequestContext;
 use super::cut::CutGate;
 use super::data_events::DataReporter;
 use super::disk_weights::CurrentWeights;
+use super::forms::PolicyView;
 use super::leader::ShardLeaders;
 use super::schemes::SchemesInUse;
 use super::tree_totals::ChangedShards;
@@ -94,7 +95,8 @@ impl ShardService {
         peer: &Peer,
         sent: &Request,
     ) -> CallResult<ShardReply> {
-        let ShardCall { shard, request } = decode_request(&sent.body)?;
+        let ShardCall { shard, mut request } = decode_request(&sent.body)?;
+        let view = PolicyView::take_from(&mut request);
         let group = node.group(GroupId::of_shard(shard));
         let call = &RequestContext {
             node,
@@ -105,12 +107,16 @@ impl ShardService {
             deadline: sent.deadline.into_std(),
         };
         // In boxes, because other requests must not pay for the size of these futures.
-        match peer.identity.as_deref() {
+        let reply = match peer.identity.as_deref() {
             Some(identity) => Box::pin(self.answer_restricted(call, peer, identity, request)).await,
             None if self.access.is_auditing() => {
                 Box::pin(self.answer_audited(call, peer, request)).await
             }
             None => self.answer_request(call, peer, request).await,
+        };
+        match reply {
+            Ok(ShardReply::Directory(info)) => Ok(view.show(&self.cluster.known_cluster(), info)),
+            reply => reply,
         }
     }
 

@@ -8,9 +8,9 @@ use eggs_proto::shard::{
     CreateSymlink, CreateTransient, CreateWithExtent, DestroyTransient, ErasedBlock, ExtentProofs,
     FinishRepair, GarbageErased, HardLink, KeepAlive, LastContent, NewTransient, Publish,
     PublishTarget, RemoveDirectory, RemoveXattr, RenameDentry, RepairTarget, Replace,
-    ReplaceBlocks, ReportTrees, ReserveFiles, ReserveName, SetAttributes, SetPolicy, SetXattr,
-    SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents, UndeleteFile, UnlinkFile,
-    VersionKey,
+    ReplaceBlocks, ReportTrees, ReserveFiles, ReserveName, RestartExtent, SetAttributes, SetPolicy,
+    SetXattr, SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents, UndeleteFile,
+    UnlinkFile, VersionKey,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
@@ -362,6 +362,12 @@ impl ChangeGenerator {
                 }
                 C::AddExtent(request)
             }
+            5 if self.below(3) == 0 => C::RestartExtent(RestartExtent {
+                file,
+                cookie,
+                offset: offset.saturating_sub(100_000),
+                extent: new_extent(),
+            }),
             5 => C::ReplaceBlocks(ReplaceBlocks {
                 file,
                 cookie,

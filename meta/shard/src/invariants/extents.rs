@@ -1,9 +1,8 @@
 //! Checks files and their extents.
 
-use std::collections::BTreeSet;
-
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::fsck::{Finding, FindingCode, FixStep, ShardFix};
+use eggs_proto::redundancy::Spread;
 use eggs_proto::{BlockState, DiskId, Extent, ExtentBlock, ExtentBody, INLINE_BYTES_MAX, InodeId};
 
 use super::cursor::InodeStability;
@@ -219,14 +218,13 @@ fn is_well_formed(record: &ExtentRecord) -> bool {
             content.len() as u64 == extent.size && (1..=INLINE_BYTES_MAX).contains(&content.len())
         }
         ExtentBody::Blocks { layout, blocks, .. } => {
-            let disks: BTreeSet<DiskId> = present_blocks(extent).map(|b| b.disk_id).collect();
             // An extent that was cut keeps its layout.
             layout.can_hold(extent.stored_bytes())
                 && (1..=extent.stored_bytes().saturating_sub(extent.skipped_bytes()))
                     .contains(&extent.size)
                 && blocks.len() == layout.scheme.blocks()
-                && disks.len() == present_blocks(extent).count()
-                && disks.len() >= layout.scheme.blocks_min()
+                && Spread::permits_disks(layout.scheme, blocks.iter().map(ExtentBlock::place))
+                && present_blocks(extent).count() >= layout.scheme.blocks_min()
         }
     }
 }

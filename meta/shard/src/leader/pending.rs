@@ -351,6 +351,8 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
         | Q::ListFrozen { .. }
         | Q::HeldSpace { .. }
         | Q::Settings { .. }
+        | Q::Policies { .. }
+        | Q::Forms { .. }
         | Q::HoldingFiles { .. }
         | Q::Subdirectories { .. }
         | Q::Fsck { .. }

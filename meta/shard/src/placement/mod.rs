@@ -1,31 +1,29 @@
 //! Chooses the disks for the blocks of an extent.
 //!
-//! Each block goes to another failure domain. Disks with neighboring extents of the file come
-//! first, so that a small file stays on few disks.
-//! The rest is a weighted random sample without replacement.
-//! The weight is the free space of a disk, lowered if it is slow or failing ([`weight`]).
+//! The spread of the extent limits its blocks in each failure domain. Disks with neighboring
+//! extents of the file come first, so that a small file stays on few disks. The rest is a weighted
+//! random sample ([`draw`]). The weight is the free space of a disk, lowered if it is slow or
+//! failing ([`weight`]). A final shuffle spreads the parity blocks over all disks.
 //!
-//! A final shuffle spreads the parity blocks over all disks.
+//! The requested storage class is used if it has a place for each block. Next comes the other
+//! class. If neither has enough, the extent is degraded: its last blocks stay unplaced. The
+//! requested class again comes first.
 //!
-//! The requested storage class is used if it has enough failure domains for all blocks. Next comes
-//! the other class. If neither has enough, the extent is degraded: its parity blocks without a
-//! domain stay unplaced. The requested class again comes first.
-//!
-//! On large maps, the module `sample` draws disks without sorting all of them.
+//! **Invariant:** an extent is degraded only because disks are away. If its blocks lack space, no
+//! repair could complete it, so it is refused.
 //!
 //! **Invariant:** the result depends only on the arguments. The caller provides the random numbers.
 
-use std::collections::BTreeSet;
-
-use eggs_machine::bugs::{Bug, planted};
+use eggs_proto::redundancy::{ExtentForm, Occupancy, Spread, StoredBlocks, Topology};
 use eggs_proto::{
-    ClusterMap, DiskId, DiskInfo, FailureDomainId, MostFree, Refusal, Scheme, StorageClass,
+    ClusterMap, DiskId, DiskInfo, DiskState, PLACEMENT_SLACK_BYTES, Refusal, StorageClass,
 };
 
 use crate::random::PlacementRandom;
 use weight::DiskWeights;
 
 /// The requirements for the disks of an extent.
+#[derive(Clone, Copy)]
 pub(crate) struct PlacementRequest<'a> {
     pub(crate) class: StorageClass,
     /// Size of a block, in bytes.
@@ -33,172 +31,137 @@ pub(crate) struct PlacementRequest<'a> {
     /// Preferred disks.
     pub(crate) sticky: &'a [DiskId],
     pub(crate) exclude: &'a [DiskId],
-    /// Failure domains that already hold blocks of the extent.
-    pub(crate) occupied: &'a BTreeSet<FailureDomainId>,
     /// Returns true if the leader has the key of a disk, and so can sign capabilities for it.
     pub(crate) usable: &'a dyn Fn(DiskId) -> bool,
-    /// The largest free space of any disk.
-    pub(crate) most_free: MostFree,
+    pub(crate) topology: &'a Topology,
     pub(crate) weights: &'a DiskWeights,
 }
 
-/// Chooses disks for all blocks of a new extent. Blocks without a failure domain get `None` and
-/// come last.
+/// The form of a new extent, and that of the largest extents of its policy.
+#[derive(Clone, Copy)]
+pub(crate) struct WantedForm {
+    pub(crate) form: ExtentForm,
+    pub(crate) largest: ExtentForm,
+}
+
+/// Chooses disks for all blocks of a new extent. Blocks without a place get `None` and come last.
 pub(crate) fn place_extent(
     map: &ClusterMap,
     demand: &PlacementRequest<'_>,
-    scheme: Scheme,
+    wanted: WantedForm,
     random: &mut PlacementRandom,
 ) -> Result<(StorageClass, Vec<Option<DiskId>>), Refusal> {
-    let (wanted, needed) = (scheme.blocks(), scheme.blocks_min());
-    if let Some(mut chosen) = sample::sample_disks(map, demand, wanted, random) {
-        random.shuffle(&mut chosen);
-        return Ok((demand.class, chosen.into_iter().map(Some).collect()));
-    }
-    let asked = eligible_domains(map, demand, demand.class);
-    let other = eligible_domains(map, demand, other_class(demand.class));
-    let (class, candidates) = if asked.len() >= wanted || other.len() < needed {
-        (demand.class, asked)
-    } else if other.len() >= wanted || asked.len() < needed {
-        (other_class(demand.class), other)
-    } else {
-        (demand.class, asked)
+    let mut on_class = |class| {
+        let disks = place_on_class(map, &PlacementRequest { class, ..*demand }, wanted, random)?;
+        Ok((class, disks))
     };
-    if candidates.len() < needed {
-        return Err(too_few_domains(candidates.len(), needed));
-    }
-    let mut chosen = draw_disks(candidates, demand, wanted, random);
-    random.shuffle(&mut chosen);
-    let missing = wanted - chosen.len();
-    let placed = chosen.into_iter().map(Some);
-    Ok((
-        class,
-        placed.chain(std::iter::repeat_n(None, missing)).collect(),
-    ))
+    let is_complete = |disks: &[DiskId]| disks.len() == wanted.form.disks();
+    let (class, mut disks) = match on_class(demand.class) {
+        Ok(asked) if is_complete(&asked.1) => asked,
+        asked => match (asked, on_class(demand.class.other())) {
+            (Ok(_), Ok(other)) if is_complete(&other.1) => other,
+            (Err(_), Ok(other)) => other,
+            (Err(_), Err(Refusal::UnsafePlacement)) => return Err(Refusal::UnsafePlacement),
+            (asked, Ok(_) | Err(_)) => asked?,
+        },
+    };
+    disks = to_blocks(wanted.form, disks);
+    let placed = disks.into_iter().map(Some).chain(std::iter::repeat(None));
+    Ok((class, placed.take(wanted.form.scheme.blocks()).collect()))
 }
 
-/// Chooses disks for some blocks of an extent. Blocks without a failure domain get `None` and
-/// come last.
+/// The different disks of an extent, in random order.
+fn place_on_class(
+    map: &ClusterMap,
+    demand: &PlacementRequest<'_>,
+    WantedForm { form, largest }: WantedForm,
+    random: &mut PlacementRandom,
+) -> Result<Vec<DiskId>, Refusal> {
+    let class = demand.topology.of_class(demand.class);
+    if !class.has_room(form, largest, demand.block_bytes) {
+        return Err(too_few_domains(0, form.disks()));
+    }
+    let empty = Occupancy::empty(form.spread);
+    let mut disks = place_some(map, demand, &empty, form.disks(), random);
+    random.shuffle(&mut disks);
+    if disks.len() == form.disks() {
+        return Ok(disks);
+    }
+    let places = |bytes| {
+        let counts = |info: &&DiskInfo| {
+            let may_return = info.state.takes_writes() || info.state == DiskState::Stale;
+            info.class == demand.class
+                && may_return
+                && info.capacity_bytes > 0
+                && info.available_bytes >= bytes
+        };
+        (empty.clone()).count_places(map.disks.iter().filter(counts), form.disks())
+    };
+    let with_room = places(demand.block_bytes.saturating_add(PLACEMENT_SLACK_BYTES));
+    if with_room < places(0) {
+        return Err(too_few_domains(with_room, form.disks()));
+    }
+    let blocks = to_blocks(form, disks.clone());
+    let infos = blocks.iter().filter_map(|disk_id| map.disk(*disk_id));
+    let stored = StoredBlocks::on_disks(form.scheme.data, infos);
+    if stored.survives(form.promise_min()) {
+        Ok(disks)
+    } else if form.spread.disks_per_domain() > 1 && class.domains() > 1 {
+        Err(Refusal::UnsafePlacement)
+    } else {
+        Err(too_few_domains(disks.len(), form.scheme.blocks_min()))
+    }
+}
+
+/// Turns the disks of an extent into the disks of its first blocks.
+fn to_blocks(form: ExtentForm, mut disks: Vec<DiskId>) -> Vec<DiskId> {
+    if let (Spread::DataTogether, Some(first)) = (form.spread, disks.first().copied()) {
+        disks.splice(..1, std::iter::repeat_n(first, form.scheme.data.into()));
+    }
+    disks
+}
+
+/// Chooses up to `count` further disks for an extent.
 pub(crate) fn place_some(
     map: &ClusterMap,
     demand: &PlacementRequest<'_>,
-    count: usize,
-    random: &mut PlacementRandom,
-) -> Vec<Option<DiskId>> {
-    let chosen = sample::sample_disks(map, demand, count, random).unwrap_or_else(|| {
-        draw_disks(
-            eligible_domains(map, demand, demand.class),
-            demand,
-            count,
-            random,
-        )
-    });
-    let missing = count - chosen.len();
-    let placed = chosen.into_iter().map(Some);
-    placed.chain(std::iter::repeat_n(None, missing)).collect()
-}
-
-impl PlacementRequest<'_> {
-    /// Returns true if a disk of this class can take a block.
-    fn can_use(&self, info: &DiskInfo, class: StorageClass) -> bool {
-        info.class == class
-            && info.has_room_for(self.block_bytes)
-            && !self.exclude.contains(&info.disk_id)
-            && !self.occupied.contains(&info.domain)
-            && (self.usable)(info.disk_id)
-    }
-
-    /// The weight of a disk in the random choice.
-    fn weight_of(&self, info: &DiskInfo) -> u128 {
-        self.weights
-            .for_disk(info.disk_id)
-            .weight(info.available_bytes)
-    }
-}
-
-fn other_class(class: StorageClass) -> StorageClass {
-    match class {
-        StorageClass::Hdd => StorageClass::Flash,
-        StorageClass::Flash => StorageClass::Hdd,
-    }
-}
-
-/// The disks of one failure domain that can take a block.
-struct DomainDisks<'a> {
-    disks: Vec<&'a DiskInfo>,
-}
-
-impl DomainDisks<'_> {
-    fn weight(&self, demand: &PlacementRequest<'_>) -> u128 {
-        let weights = self.disks.iter().map(|info| demand.weight_of(info));
-        weights.sum()
-    }
-}
-
-fn eligible_domains<'a>(
-    map: &'a ClusterMap,
-    demand: &PlacementRequest<'_>,
-    class: StorageClass,
-) -> Vec<DomainDisks<'a>> {
-    let mut fitting: Vec<&DiskInfo> = map
-        .disks
-        .iter()
-        .filter(|info| demand.can_use(info, class))
-        .collect();
-    fitting.sort_by_key(|info| (info.domain, info.disk_id));
-    fitting
-        .chunk_by(|a, b| a.domain == b.domain)
-        .map(|disks| DomainDisks {
-            disks: disks.to_vec(),
-        })
-        .collect()
-}
-
-/// Draws up to `count` disks of different failure domains.
-fn draw_disks(
-    mut candidates: Vec<DomainDisks<'_>>,
-    demand: &PlacementRequest<'_>,
+    occupancy: &Occupancy,
     count: usize,
     random: &mut PlacementRandom,
 ) -> Vec<DiskId> {
-    let mut chosen = Vec::with_capacity(count);
-    for sticky in demand.sticky {
-        let holds = |domain: &DomainDisks<'_>| domain.disks.iter().any(|s| s.disk_id == *sticky);
-        if chosen.len() < count
-            && let Some(at) = candidates.iter().position(holds)
-        {
-            candidates.swap_remove(at);
-            chosen.push(*sticky);
-        }
-    }
-    let mut weights: Vec<u128> = candidates
-        .iter()
-        .map(|domain| domain.weight(demand))
-        .collect();
-    while chosen.len() < count
-        && let Some(at) = random.pick_weighted(&weights)
-    {
-        let domain = if planted(Bug::DiskTakenTwice) {
-            DomainDisks {
-                disks: candidates[at].disks.clone(),
-            }
-        } else {
-            weights.swap_remove(at);
-            candidates.swap_remove(at)
-        };
-        let within: Vec<u128> = domain
-            .disks
-            .iter()
-            .map(|info| demand.weight_of(info))
-            .collect();
-        let disk_id = random
-            .pick_weighted(&within)
-            .and_then(|at| domain.disks.get(at));
-        chosen.extend(disk_id.map(|info| info.disk_id));
+    let mut occupancy = occupancy.clone();
+    let sticky = demand.sticky.iter().filter_map(|it| map.disk(*it));
+    let sticky = sticky.filter(|info| demand.can_use(info) && occupancy.take(info));
+    let mut chosen = Vec::from_iter(sticky.take(count).map(|info| info.disk_id));
+    let left = count - chosen.len();
+    if left > 0 {
+        let sampled = sample::sample_disks(map, demand, &occupancy, left, random);
+        chosen.extend(
+            sampled.unwrap_or_else(|| draw::draw_disks(map, demand, &occupancy, left, random)),
+        );
     }
     chosen
 }
 
+impl PlacementRequest<'_> {
+    /// Returns true if a disk can take a block, whatever other blocks the extent has.
+    fn can_use(&self, info: &DiskInfo) -> bool {
+        info.class == self.class
+            && info.has_room_for(self.block_bytes)
+            && !self.exclude.contains(&info.disk_id)
+            && (self.usable)(info.disk_id)
+    }
+
+    /// The weight of a disk in the random choice. It is at least 1, and at most its free bytes.
+    fn weight_of(&self, info: &DiskInfo) -> u64 {
+        let weights = self.weights.for_disk(info.disk_id);
+        u64::try_from(weights.weight(info.available_bytes)).map_or(u64::MAX, |it| it.max(1))
+    }
+}
+
+mod draw;
+#[cfg(test)]
+mod filling;
 pub(crate) mod relocation;
 mod sample;
 #[cfg(test)]
@@ -216,10 +179,9 @@ pub(crate) fn too_few_domains(healthy: usize, needed: usize) -> Refusal {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::PLACEMENT_SLACK_BYTES;
-    use std::collections::BTreeMap;
+    use std::collections::{BTreeMap, BTreeSet};
 
-    use eggs_proto::DiskState;
+    use eggs_proto::Scheme;
 
     use super::*;
     use crate::testing::map_of;
@@ -227,18 +189,24 @@ mod tests {
     const SCHEME: Scheme = Scheme { data: 4, parity: 2 };
     static FULL_WEIGHTS: DiskWeights = DiskWeights::ALL_FULL;
 
-    fn demand<'a>(occupied: &'a BTreeSet<FailureDomainId>) -> PlacementRequest<'a> {
+    pub(super) fn demand(topology: &Topology) -> PlacementRequest<'_> {
         PlacementRequest {
             class: StorageClass::Hdd,
             block_bytes: 1 << 20,
             sticky: &[],
             exclude: &[],
-            occupied,
             usable: &|_| true,
-            most_free: MostFree::default(), // small maps do not need it
+            topology,
             weights: &FULL_WEIGHTS,
         }
     }
+
+    pub(super) const fn only(form: ExtentForm) -> WantedForm {
+        let largest = form;
+        WantedForm { form, largest }
+    }
+
+    const APART: WantedForm = only(ExtentForm::apart(SCHEME));
 
     fn seeded(seed: u8) -> PlacementRandom {
         PlacementRandom::new(&[seed; 32])
@@ -247,7 +215,12 @@ mod tests {
     type Placed = Result<(StorageClass, Vec<Option<DiskId>>), Refusal>;
 
     fn place(map: &ClusterMap, seed: u8) -> Placed {
-        place_extent(map, &demand(&BTreeSet::new()), SCHEME, &mut seeded(seed))
+        place_extent(
+            map,
+            &demand(&Topology::from_map(map)),
+            APART,
+            &mut seeded(seed),
+        )
     }
 
     /// Sets the state of the HDD disk of each domain from `first` on.
@@ -283,14 +256,14 @@ mod tests {
                 info.available_bytes = PLACEMENT_SLACK_BYTES;
             }
         }
-        let empty = BTreeSet::new();
+        let topology = Topology::from_map(&map);
         for seed in 0..50 {
             let demand = PlacementRequest {
                 exclude: &[DiskId(3)],
                 usable: &|disk_id| disk_id != DiskId(4),
-                ..demand(&empty)
+                ..demand(&topology)
             };
-            let (_, disks) = place_extent(&map, &demand, SCHEME, &mut seeded(seed)).unwrap();
+            let (_, disks) = place_extent(&map, &demand, APART, &mut seeded(seed)).unwrap();
             for disk_id in disks.into_iter().flatten() {
                 assert!((5..=12).contains(&disk_id.0), "{disk_id:?}");
             }
@@ -301,12 +274,13 @@ mod tests {
     fn placement_leaves_the_slack_free() {
         let mut map = map_of(16);
         set_state(&mut map, 6, DiskState::NoWrite);
-        let empty = BTreeSet::new();
-        let least = demand(&empty).block_bytes + PLACEMENT_SLACK_BYTES;
+        let topology = Topology::from_map(&map);
+        let empty = Occupancy::empty(Spread::APART);
+        let least = demand(&topology).block_bytes + PLACEMENT_SLACK_BYTES;
         for (available, expected) in [(least, 6), (least - 1, 5)] {
             map.disks[0].available_bytes = available;
-            let placed = place_some(&map, &demand(&empty), 6, &mut seeded(1));
-            assert_eq!(placed.into_iter().flatten().count(), expected);
+            let placed = place_some(&map, &demand(&topology), &empty, 6, &mut seeded(1));
+            assert_eq!(placed.len(), expected);
         }
     }
 
@@ -314,14 +288,14 @@ mod tests {
     fn placement_prefers_disks_of_earlier_extents() {
         let map = map_of(7);
         let sticky = [2, 5].map(DiskId);
-        let empty = BTreeSet::new();
+        let topology = Topology::from_map(&map);
         let demand = PlacementRequest {
             sticky: &sticky,
-            ..demand(&empty)
+            ..demand(&topology)
         };
         let mut places = BTreeSet::new();
         for seed in 0..100 {
-            let placed = place_extent(&map, &demand, SCHEME, &mut seeded(seed)).unwrap();
+            let placed = place_extent(&map, &demand, APART, &mut seeded(seed)).unwrap();
             let disks: Vec<_> = placed.1.into_iter().flatten().collect();
             let domain = |disk_id: &DiskId| map.disk(*disk_id).unwrap().domain;
             let domains: BTreeSet<_> = disks.iter().map(domain).collect();
@@ -363,14 +337,14 @@ mod tests {
         let twins = map.disks.iter().filter(|info| info.domain.0 == 1);
         let twins: Vec<DiskId> = twins.map(|info| info.disk_id).collect();
         let weights = DiskWeights::least(&[DiskId(1), twins[0]]);
-        let empty = BTreeSet::new();
+        let topology = Topology::from_map(&map);
         let demand = PlacementRequest {
             weights: &weights,
-            ..demand(&empty)
+            ..demand(&topology)
         };
         let mut counts: BTreeMap<DiskId, u32> = BTreeMap::new();
         for seed in 0..=255 {
-            let placed = place_extent(&map, &demand, SCHEME, &mut seeded(seed));
+            let placed = place_extent(&map, &demand, APART, &mut seeded(seed));
             for disk_id in placed.unwrap().1.into_iter().flatten() {
                 *counts.entry(disk_id).or_default() += 1;
             }
@@ -407,10 +381,9 @@ mod tests {
     #[test]
     fn replacements_keep_out_of_occupied_domains() {
         let map = map_of(8);
-        let occupied: BTreeSet<_> = (0..6).map(FailureDomainId).collect();
-        let disks = place_some(&map, &demand(&occupied), 3, &mut seeded(1));
-        assert_eq!(disks[2], None);
-        let mut chosen: Vec<_> = disks.into_iter().flatten().collect();
+        let (topology, mut occupancy) = (Topology::from_map(&map), Occupancy::empty(Spread::APART));
+        map.disks[..6].iter().for_each(|info| occupancy.add(info));
+        let mut chosen = place_some(&map, &demand(&topology), &occupancy, 3, &mut seeded(1));
         chosen.sort();
         assert_eq!(chosen, [DiskId(7), DiskId(8)]);
     }
@@ -422,10 +395,15 @@ mod tests {
             info.class = StorageClass::Hdd;
         }
         let scheme = Scheme { data: 1, parity: 2 };
-        let empty = BTreeSet::new();
+        let topology = Topology::from_map(&map);
         let mut all = BTreeSet::new();
         for seed in 0..50 {
-            let placed = place_extent(&map, &demand(&empty), scheme, &mut seeded(seed));
+            let placed = place_extent(
+                &map,
+                &demand(&topology),
+                only(ExtentForm::apart(scheme)),
+                &mut seeded(seed),
+            );
             let disks = placed.unwrap().1;
             let domains: BTreeSet<_> = disks
                 .iter()

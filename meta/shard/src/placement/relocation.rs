@@ -1,8 +1,7 @@
 //! Chooses disks for new copies of some blocks of an extent.
 
-use std::collections::BTreeSet;
-
-use eggs_proto::{BlockState, DiskId, ExtentBlock, FailureDomainId, StorageClass};
+use eggs_proto::redundancy::{Occupancy, Spread};
+use eggs_proto::{DiskId, DiskInfo, ExtentBlock, ExtentLayout, StorageClass};
 
 use super::{PlacementRequest, place_some};
 use crate::prepare::PrepareContext;
@@ -16,87 +15,111 @@ pub(crate) fn blocks_at<'a>(
     indexes.iter().filter_map(at)
 }
 
+/// What becomes of a block if the write of its successor fails.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OldBlock {
+    /// It is gone all the same.
+    Leaves,
+    /// It stays, so no other block may take its place. If it still waits for its move to the class
+    /// of its extent, its successor may stay in its own class.
+    MayStay,
+}
+
 /// Blocks of an extent that move to other disks.
 pub(crate) struct BlockRelocation<'a> {
     pub(crate) class: StorageClass,
-    pub(crate) block_bytes: u64,
+    pub(crate) layout: ExtentLayout,
     pub(crate) blocks: &'a [ExtentBlock],
     pub(crate) indexes: &'a [u8],
     pub(crate) exclude: Vec<DiskId>,
+    pub(crate) old: OldBlock,
 }
 
 impl BlockRelocation<'_> {
-    /// Chooses disks if all the blocks move together. They avoid the failure domains of blocks
-    /// that stay.
-    pub(crate) fn choose_together(
+    /// Chooses a disk for each of the indexes, if there is one. The extent keeps its spread.
+    pub(crate) fn choose_disks(
         &self,
         context: &PrepareContext<'_>,
         sticky: &[DiskId],
     ) -> Vec<Option<DiskId>> {
+        let (map, scheme) = (context.map, self.layout.scheme);
         let mut random = PlacementRandom::new(&context.entropy);
-        self.draw_disks(context, self.class, sticky, self.indexes, &[], &mut random)
-    }
-
-    /// Chooses disks if each block may move or stay, because writing its successor may fail.
-    /// They avoid the failure domains of all other blocks, old and new.
-    ///
-    /// A block that still waits for its move to the class of its extent may stay in its own class.
-    pub(crate) fn choose_apart(
-        &self,
-        context: &PrepareContext<'_>,
-        sticky: &[DiskId],
-    ) -> Vec<Option<DiskId>> {
-        let mut random = PlacementRandom::new(&context.entropy);
-        let mut chosen: Vec<Option<DiskId>> = Vec::new();
+        let is_together = Spread::of_blocks(map, scheme, self.blocks, &[]) == Spread::DataTogether;
+        let is_at_home = |index: &u8| is_together && *index < scheme.data;
+        let mut chosen: Vec<Option<&DiskInfo>> = Vec::new();
         for index in self.indexes {
-            let taken: Vec<DiskId> = chosen.iter().flatten().copied().collect();
-            let leaving = std::slice::from_ref(index);
-            let old = blocks_at(self.blocks, leaving)
-                .find_map(|block| context.map.disk(block.location()));
-            let fallback = old
-                .map(|disk| disk.class)
-                .filter(|class| *class != self.class);
+            let mut leaving = self.indexes.to_vec();
+            if self.old == OldBlock::MayStay {
+                leaving.retain(|other| other == index || (is_at_home(index) && is_at_home(other)));
+            }
+            let mut occupancy = Occupancy::of_staying(map, scheme, self.blocks, &leaving);
+            let mut homes = Vec::from_iter(self.staying_disks(scheme.data));
+            let mut exclude = self.exclude.clone();
+            for (other, new) in self.indexes.iter().zip(&chosen) {
+                let Some(new) = new else { continue };
+                let old = self.disk_of(context, *other);
+                // A block that moves within its failure domain takes one place there, not two.
+                if leaving.contains(other) || old.is_none_or(|old| old.domain != new.domain) {
+                    occupancy.add(new);
+                }
+                match is_at_home(index) && is_at_home(other) {
+                    true => homes.insert(0, new.disk_id),
+                    false => exclude.push(new.disk_id),
+                }
+            }
             let mut draw = |class| {
-                self.draw_disks(context, class, sticky, leaving, &taken, &mut random)
-                    .pop()
-                    .flatten()
+                let demand = PlacementRequest {
+                    class,
+                    block_bytes: self.layout.block_bytes(),
+                    sticky,
+                    exclude: &exclude,
+                    usable: &|disk_id| (context.keys)(disk_id).is_some(),
+                    topology: context.topology,
+                    weights: context.weights,
+                };
+                let homes = homes.iter().filter(|_| is_at_home(index));
+                let mut homes = homes.filter_map(|disk_id| map.disk(*disk_id));
+                homes.find(|info| demand.can_use(info)).or_else(|| {
+                    map.disk(place_some(map, &demand, &occupancy, 1, &mut random).pop()?)
+                })
             };
+            let fallback = self.disk_of(context, *index).map(|disk| disk.class);
+            let fallback = fallback.filter(|it| *it != self.class && self.old == OldBlock::MayStay);
             chosen.push(draw(self.class).or_else(|| fallback.and_then(draw)));
         }
-        chosen
+        let ids = chosen.into_iter().map(|disk| Some(disk?.disk_id));
+        ids.collect()
     }
 
-    /// Draws disks for `count` blocks. They avoid blocks that do not leave, and the disks in
-    /// `taken`.
-    fn draw_disks(
-        &self,
-        context: &PrepareContext<'_>,
-        class: StorageClass,
-        sticky: &[DiskId],
-        leaving: &[u8],
-        taken: &[DiskId],
-        random: &mut PlacementRandom,
-    ) -> Vec<Option<DiskId>> {
-        let stays = |index: u8, block: &ExtentBlock| {
-            block.state != BlockState::Missing && !leaving.contains(&index)
-        };
-        let numbered = (0u8..).zip(self.blocks);
-        let staying = numbered.filter(|(index, block)| stays(*index, block));
-        let others = staying.map(|(_, block)| block.disk_id);
-        let others: Vec<DiskId> = others.chain(taken.iter().copied()).collect();
-        let domain = |disk_id: &DiskId| Some(context.map.disk(*disk_id)?.domain);
-        let occupied: BTreeSet<FailureDomainId> = others.iter().filter_map(domain).collect();
-        let exclude = [&self.exclude[..], &others].concat();
-        let demand = PlacementRequest {
-            class,
-            block_bytes: self.block_bytes,
-            sticky,
-            exclude: &exclude,
-            occupied: &occupied,
-            usable: &|disk_id| (context.keys)(disk_id).is_some(),
-            most_free: context.most_free,
-            weights: context.weights,
-        };
-        place_some(context.map, &demand, leaving.len(), random)
+    fn disk_of<'m>(&self, context: &PrepareContext<'m>, index: u8) -> Option<&'m DiskInfo> {
+        let block = self.blocks.get(usize::from(index))?;
+        context.map.disk(block.location())
     }
+
+    /// The disks of those of the first blocks that do not move.
+    fn staying_disks(&self, first: u8) -> impl Iterator<Item = DiskId> {
+        let numbered = (0..first).zip(self.blocks);
+        let staying = numbered.filter(|(index, _)| !self.indexes.contains(index));
+        staying.map(|(_, block)| block.location())
+    }
+}
+
+/// Returns true if the blocks at `indexes` may be on these disks, beside the other blocks.
+pub(crate) fn permits_move(
+    layout: &ExtentLayout,
+    blocks: &[ExtentBlock],
+    indexes: &[u8],
+    disks: &[Option<DiskId>],
+) -> bool {
+    let after = (0u8..).zip(blocks).map(|(index, block)| {
+        match indexes
+            .iter()
+            .zip(disks)
+            .find(|(moved, _)| **moved == index)
+        {
+            Some((_, disk_id)) => *disk_id,
+            None => block.place(),
+        }
+    });
+    disks.len() == indexes.len() && Spread::permits_disks(layout.scheme, after)
 }

@@ -4,15 +4,13 @@
 //! Neumann, 1951). It picks a random disk and accepts it with a probability proportional to its
 //! weight. It drops disks that do not fit, and those in a failure domain that is already taken.
 //!
-//! The result has the same distribution as drawing domains by free space, then a disk within
-//! each. It takes a few tries per block. The largest free space comes with the map
-//! ([`eggs_proto::MostFree`]).
+//! While each failure domain has a small part of the space, the result has nearly the same
+//! distribution as that of [`draw`](super::draw). It takes a few tries per block.
 //!
 //! **Invariant:** the number of tries is limited. If they do not suffice, the caller sorts the map.
 
-use std::collections::BTreeSet;
-
-use eggs_proto::{ClusterMap, DiskId, FailureDomainId};
+use eggs_proto::redundancy::Occupancy;
+use eggs_proto::{ClusterMap, DiskId};
 
 use super::PlacementRequest;
 use crate::random::PlacementRandom;
@@ -23,83 +21,51 @@ const DISKS_MIN: usize = 512;
 /// largest, a block needs ten tries.
 const TRIES_PER_BLOCK: usize = 64;
 
-/// Chooses `count` disks of the requested class in different failure domains. Returns `None` if
-/// the tries do not suffice.
+/// Chooses `count` disks that the occupancy admits together. Returns `None` if the tries do not
+/// suffice, or if a failure domain is so large that it has to be in most extents.
 pub(super) fn sample_disks(
     map: &ClusterMap,
     demand: &PlacementRequest<'_>,
+    occupancy: &Occupancy,
     count: usize,
     random: &mut PlacementRandom,
 ) -> Option<Vec<DiskId>> {
-    if map.disks.len() < DISKS_MIN {
+    let class = demand.topology.of_class(demand.class);
+    if map.disks.len() < DISKS_MIN || 4 * class.even_domains() < 5 * count {
         return None;
     }
-    let mut drawn = DrawnDisks::default();
-    for sticky in demand.sticky {
-        if drawn.disks.len() < count
-            && let Some(info) = map.disk(*sticky)
-            && demand.can_use(info, demand.class)
-        {
-            drawn.add(info.disk_id, info.domain);
-        }
-    }
-    let most = demand.most_free.of_class(demand.class).max(1);
+    let (mut occupancy, mut drawn) = (occupancy.clone(), Vec::with_capacity(count));
     for _ in 0..count * TRIES_PER_BLOCK {
-        if drawn.disks.len() >= count {
-            break;
-        }
         let at = random.below(map.disks.len() as u128);
         let info = map.disks.get(usize::try_from(at).ok()?)?;
         // The cheap test comes first. Its random number is drawn for each candidate.
-        let lucky = random.below(u128::from(most)) < demand.weight_of(info);
-        if lucky && demand.can_use(info, demand.class) {
-            drawn.add(info.disk_id, info.domain);
+        let lucky = random.below(class.most_free().max(1).into()) < demand.weight_of(info).into();
+        if lucky && demand.can_use(info) && occupancy.take(info) {
+            drawn.push(info.disk_id);
+            if drawn.len() == count {
+                return Some(drawn);
+            }
         }
     }
-    (drawn.disks.len() >= count).then_some(drawn.disks)
-}
-
-/// The disks chosen so far.
-#[derive(Default)]
-struct DrawnDisks {
-    disks: Vec<DiskId>,
-    domains: BTreeSet<FailureDomainId>,
-}
-
-impl DrawnDisks {
-    fn add(&mut self, disk_id: DiskId, domain: FailureDomainId) {
-        if self.domains.insert(domain) {
-            self.disks.push(disk_id);
-        }
-    }
+    None
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use std::collections::{BTreeMap, BTreeSet};
 
-    use eggs_proto::{DiskState, MostFree, StorageClass};
+    use eggs_proto::redundancy::{Spread, Topology};
+    use eggs_proto::{DiskState, FailureDomainId, StorageClass};
 
+    use super::super::draw::draw_disks;
+    use super::super::tests::demand;
     use super::*;
-    use crate::placement::weight::DiskWeights;
     use crate::testing::map_of;
 
-    static FULL_WEIGHTS: DiskWeights = DiskWeights::ALL_FULL;
-
-    fn demand<'a>(
-        map: &ClusterMap,
-        occupied: &'a BTreeSet<FailureDomainId>,
-    ) -> PlacementRequest<'a> {
-        PlacementRequest {
-            class: StorageClass::Hdd,
-            block_bytes: 1 << 20,
-            sticky: &[],
-            exclude: &[],
-            occupied,
-            usable: &|_| true,
-            most_free: MostFree::from_map(map),
-            weights: &FULL_WEIGHTS,
-        }
+    fn sample(map: &ClusterMap, count: usize) -> Option<Vec<DiskId>> {
+        let (topology, empty) = (Topology::from_map(map), Occupancy::empty(Spread::APART));
+        let mut random = PlacementRandom::new(&[5; 32]);
+        sample_disks(map, &demand(&topology), &empty, count, &mut random)
     }
 
     /// A large map in which disks are numbered as they come.
@@ -122,14 +88,12 @@ mod tests {
                 info.available_bytes /= 10;
             }
         }
-        let empty = BTreeSet::new();
+        let (topology, empty) = (Topology::from_map(&map), Occupancy::empty(Spread::APART));
         let mut random = PlacementRandom::new(&[3; 32]);
         let mut counts: BTreeMap<bool, [u32; 2]> = BTreeMap::new();
         for _ in 0..4000 {
-            let one = sample_disks(&map, &demand(&map, &empty), 6, &mut random).unwrap();
-            let candidates =
-                super::super::eligible_domains(&map, &demand(&map, &empty), StorageClass::Hdd);
-            let other = super::super::draw_disks(candidates, &demand(&map, &empty), 6, &mut random);
+            let one = sample_disks(&map, &demand(&topology), &empty, 6, &mut random).unwrap();
+            let other = draw_disks(&map, &demand(&topology), &empty, 6, &mut random);
             for (way, disks) in [one, other].into_iter().enumerate() {
                 assert_eq!(disks.len(), 6);
                 for disk_id in disks {
@@ -153,29 +117,24 @@ mod tests {
                 info.state = DiskState::NoWrite;
             }
         }
-        let occupied: BTreeSet<_> = (0..100).map(FailureDomainId).collect();
-        let sticky: Vec<_> = map
-            .disks
-            .iter()
-            .rev()
-            .take(40)
-            .map(|info| info.disk_id)
-            .collect();
+        let (topology, mut occupancy) = (Topology::from_map(&map), Occupancy::empty(Spread::APART));
+        let occupied = map.disks.iter().filter(|info| info.domain.0 < 100);
+        occupied.for_each(|info| occupancy.add(info));
+        let exclude = Vec::from_iter(map.disks.iter().rev().take(40).map(|info| info.disk_id));
         let demand = PlacementRequest {
-            sticky: &sticky,
-            exclude: &[sticky[1], sticky[3]],
+            exclude: &exclude,
             usable: &|disk_id| !disk_id.0.is_multiple_of(7),
-            ..demand(&map, &occupied)
+            ..demand(&topology)
         };
         let mut random = PlacementRandom::new(&[4; 32]);
         for count in [1, 14, 60] {
-            let chosen = sample_disks(&map, &demand, count, &mut random).unwrap();
+            let chosen = sample_disks(&map, &demand, &occupancy, count, &mut random).unwrap();
             assert_eq!(chosen.len(), count);
             let infos = chosen.iter().map(|disk_id| map.disk(*disk_id).unwrap());
             assert!(
                 infos
                     .clone()
-                    .all(|info| demand.can_use(info, StorageClass::Hdd))
+                    .all(|info| demand.can_use(info) && info.domain.0 >= 100)
             );
             let domains: BTreeSet<_> = infos.map(|info| info.domain).collect();
             assert_eq!(domains.len(), count);
@@ -184,26 +143,15 @@ mod tests {
 
     #[test]
     fn sampling_gives_up_on_small_or_constrained_maps() {
-        let empty = BTreeSet::new();
-        let mut random = PlacementRandom::new(&[5; 32]);
-        assert_eq!(
-            sample_disks(&map_of(16), &demand(&map_of(16), &empty), 6, &mut random),
-            None
-        );
+        assert_eq!(sample(&map_of(16), 6), None);
         let mut map = large();
+        assert!(sample(&map, 6).is_some());
         for info in &mut map.disks {
             if info.domain.0 >= 5 {
                 info.state = DiskState::Stale;
             }
         }
-        assert_eq!(
-            sample_disks(&map, &demand(&map, &empty), 6, &mut random),
-            None
-        );
-        let none = ClusterMap::default();
-        assert_eq!(
-            sample_disks(&none, &demand(&none, &empty), 1, &mut random),
-            None
-        );
+        assert_eq!(sample(&map, 6), None);
+        assert_eq!(sample(&ClusterMap::default(), 1), None);
     }
 }

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use eggs_proto::registry::{DiskCondition, DiskLatencies, Latency};
-use eggs_proto::{DiskInfo, DiskState, NodeId, ProcessRole, Time};
+use eggs_proto::{FailureDomainId, NodeId, ProcessRole, Scheme, Time};
 
+use super::tests::{demand, only};
 use super::weight::DiskWatch;
 
 use super::*;
@@ -21,6 +22,8 @@ const SCHEME: Scheme = Scheme {
     data: 10,
     parity: 4,
 };
+
+const FORM: WantedForm = only(ExtentForm::apart(SCHEME));
 
 /// A mixed fleet. Old disks are small and nearly full, and new ones are large and empty. Each host
 /// has both.
@@ -57,20 +60,15 @@ fn fleet() -> ClusterMap {
 /// Places many extents and updates the free space in the map.
 fn fill(map: &mut ClusterMap, weights: &DiskWeights) -> Vec<Vec<DiskId>> {
     let mut random = PlacementRandom::new(&[7; 32]);
-    let empty = BTreeSet::new();
+    let topology = Topology::from_map(map);
     let mut extents = Vec::with_capacity(EXTENTS);
     for _ in 0..EXTENTS {
         let demand = PlacementRequest {
-            class: StorageClass::Hdd,
             block_bytes: BLOCK,
-            sticky: &[],
-            exclude: &[],
-            occupied: &empty,
-            usable: &|_| true,
-            most_free: MostFree::from_map(map),
             weights,
+            ..demand(&topology)
         };
-        let (_, placed) = place_extent(map, &demand, SCHEME, &mut random).unwrap();
+        let (_, placed) = place_extent(map, &demand, FORM, &mut random).unwrap();
         let placed: Vec<_> = placed.into_iter().flatten().collect();
         for disk_id in &placed {
             let info = &mut map.disks[disk_id.0 as usize - 1];
@@ -170,23 +168,17 @@ fn spread(extents: &[Vec<DiskId>]) {
 #[test]
 fn a_file_stays_on_few_disks_and_another_one_goes_elsewhere() {
     let map = fleet();
-    let empty = BTreeSet::new();
+    let topology = Topology::from_map(&map);
     let mut random = PlacementRandom::new(&[9; 32]);
     let mut file = |extents: usize| {
         let mut used: Vec<DiskId> = Vec::new();
         for _ in 0..extents {
             let sticky = used.clone();
             let demand = PlacementRequest {
-                class: StorageClass::Hdd,
-                block_bytes: 1 << 20,
                 sticky: &sticky,
-                exclude: &[],
-                occupied: &empty,
-                usable: &|_| true,
-                most_free: MostFree::from_map(&map),
-                weights: &DiskWeights::ALL_FULL,
+                ..demand(&topology)
             };
-            let (_, placed) = place_extent(&map, &demand, SCHEME, &mut random).unwrap();
+            let (_, placed) = place_extent(&map, &demand, FORM, &mut random).unwrap();
             used.extend(placed.into_iter().flatten());
             used.sort_unstable();
             used.dedup();
@@ -278,22 +270,13 @@ fn ailing_disks_get_less_and_the_others_stay_in_balance() {
 #[test]
 fn shards_draw_differently() {
     let map = fleet();
-    let empty = BTreeSet::new();
+    let topology = Topology::from_map(&map);
     let mut blocks: BTreeMap<DiskId, u32> = BTreeMap::new();
     for shard in 0..=255 {
         let mut random = PlacementRandom::new(&[shard; 32]);
         for _ in 0..20 {
-            let demand = PlacementRequest {
-                class: StorageClass::Hdd,
-                block_bytes: 1 << 20,
-                sticky: &[],
-                exclude: &[],
-                occupied: &empty,
-                usable: &|_| true,
-                most_free: MostFree::from_map(&map),
-                weights: &DiskWeights::ALL_FULL,
-            };
-            let (_, placed) = place_extent(&map, &demand, SCHEME, &mut random).unwrap();
+            let demand = demand(&topology);
+            let (_, placed) = place_extent(&map, &demand, FORM, &mut random).unwrap();
             for disk_id in placed.into_iter().flatten() {
                 *blocks.entry(disk_id).or_default() += 1;
             }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::forward::ExtentFingerprint;
+use eggs_proto::redundancy::{ExtentForm, Spread};
 use eggs_proto::{BlockFacts, BlockId, DiskId};
 
 use super::KnownDisks;
@@ -56,11 +57,42 @@ impl BlockPool {
         let domain = |disk_id| disks.get(&disk_id).map_or(0, |disk| disk.domain.0.into());
         let apart = assign_positions(&choices, &domain);
         let any = assign_positions(&choices, &|disk_id| disk_id.0);
-        if count_found(&apart) == count_found(&any) {
-            apart
-        } else {
-            any
-        }
+        let together = self.locate_together(extent, &choices);
+        // Of equally complete ones, the last is the safest.
+        let all = together.into_iter().chain([any, apart]);
+        all.max_by_key(|found| count_found(found))
+            .unwrap_or_default()
+    }
+
+    /// Chooses blocks for an extent that has all its data on one disk, if it can be such an extent.
+    fn locate_together(
+        &self,
+        extent: &ExtentFingerprint,
+        choices: &[Vec<FoundBlock>],
+    ) -> Option<Vec<Option<FoundBlock>>> {
+        let (scheme, spread) = (extent.layout.scheme, Spread::DataTogether);
+        let (data, parity) = choices.split_at_checked(scheme.data.into())?;
+        let on_disk = |disk_id: DiskId| {
+            let mut found: Vec<Option<FoundBlock>> = Vec::new();
+            for (own, checksum) in data.iter().zip(&extent.checksums) {
+                let equal = self.0.get(&(extent.layout.block_bytes(), *checksum));
+                let equal = equal.and_then(|disks| disks.get(&disk_id)).into_iter();
+                let is_free = |new: &&FoundBlock| {
+                    new.disk_id == disk_id
+                        && !found.iter().flatten().any(|it| it.block == new.block)
+                };
+                found.push(own.iter().chain(equal.flatten()).find(is_free).copied());
+            }
+            (disk_id, found)
+        };
+        let homes = data.iter().flatten().map(|it| on_disk(it.disk_id));
+        let (home, mut found) = homes.rev().max_by_key(|(_, found)| count_found(found))?;
+        let mut parity = parity.to_vec();
+        parity
+            .iter_mut()
+            .for_each(|it| it.retain(|block| block.disk_id != home));
+        found.extend(assign_positions(&parity, &|disk_id| disk_id.0));
+        ExtentForm { scheme, spread }.is_valid().then_some(found)
     }
 
     /// Removes blocks that an extent has adopted.

@@ -89,7 +89,7 @@ impl RestoreBench {
         let NewTransient { file, cookie } = self.bench.create_transient();
         let extent = NewExtent {
             size,
-            class: StorageClass::Hdd,
+            placement: StorageClass::Hdd.into(),
             layout,
             checksums,
             exclude: Vec::new(),

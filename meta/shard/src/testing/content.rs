@@ -79,8 +79,8 @@ impl Bench {
             },
             0,
         );
-        let (class, scheme) = (request.extent.class, request.extent.layout.scheme);
-        let open = NewExtent::for_preallocation(class, scheme, Vec::new());
+        let (placement, scheme) = (request.extent.placement, request.extent.layout.scheme);
+        let open = NewExtent::for_preallocation(placement, scheme, Vec::new());
         let real = std::mem::replace(&mut request.extent, open);
         let Ok(ShardReply::Placed(mut placed)) = self.change(request) else {
             panic!("there is space");

@@ -24,8 +24,8 @@ use eggs_proto::{
 use crate::invariants::check;
 use crate::records::{FileRecord, InodeRecord};
 use crate::{
-    PrepareContext, QueryContext, ShardCommand, ShardMachine, answer_query, keys, prepare_command,
-    sign_reply,
+    LeaderDecision, PrepareContext, QueryContext, ShardCommand, ShardMachine, answer_query, keys,
+    prepare_command, sign_reply,
 };
 pub(crate) use content::{commit, place, replace, terms};
 
@@ -49,6 +49,8 @@ pub(crate) struct Bench {
     pub(crate) sequence: u64,
     dangling_directories: bool,
     broken: bool,
+    /// The disks of the next new extents, in place of those that placement draws.
+    pub(crate) scripted_disks: &'static [[u64; 6]],
 }
 
 pub(crate) fn name(text: &str) -> Name {
@@ -108,6 +110,7 @@ impl Bench {
             sequence: 0,
             dangling_directories: false,
             broken: false,
+            scripted_disks: &[],
         }
     }
 
@@ -145,7 +148,7 @@ impl Bench {
             cut_epoch: self.cut_epoch,
             map: &self.map,
             keys: &key_of,
-            most_free: eggs_proto::MostFree::from_map(&self.map),
+            topology: &eggs_proto::redundancy::Topology::from_map(&self.map),
             weights: &crate::placement::weight::DiskWeights::ALL_FULL,
             entropy: self.entropy(),
             origin,
@@ -190,7 +193,14 @@ impl Bench {
     pub(crate) fn change_as(&mut self, origin: PeerRole, change: impl Into<ShardChange>) -> Answer {
         self.now = self.now.plus_ms(1);
         self.sequence += 1;
-        let command = self.prepare(origin, change)?;
+        let mut command = self.prepare(origin, change)?;
+        if let Some((disks, later)) = self.scripted_disks.split_first()
+            && let LeaderDecision::AtLevel(_, decision) = &mut command.decision
+            && let LeaderDecision::Placed(chosen) = &mut **decision
+        {
+            chosen.disks = disks.map(|disk| Some(DiskId(disk))).into();
+            self.scripted_disks = later;
+        }
         self.apply(&command, self.sequence)
     }
 
@@ -554,7 +564,7 @@ pub(crate) fn new_extent() -> NewExtent {
     let scheme = Scheme { data: 4, parity: 2 };
     NewExtent {
         size: EXTENT_SIZE,
-        class: StorageClass::Hdd,
+        placement: StorageClass::Hdd.into(),
         layout: ExtentLayout::for_size(EXTENT_SIZE, scheme, 1 << 20),
         checksums: (0..6).map(Checksum).collect(),
         exclude: Vec::new(),

@@ -14,9 +14,10 @@ mod scrape_targets;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use eggs_proto::redundancy::RedundancySummary;
 use eggs_proto::registry::{HealthFinding, HealthReport, Severity};
 use eggs_proto::{DiskState, NodeId};
-use eggs_registry_state::{ClassTotals, ClusterTotals, Remedy};
+use eggs_registry_state::{ClassTotals, ClusterTotals, ClusterView, Remedy};
 use serde::Serialize;
 
 use crate::remedies::spell_findings;
@@ -124,6 +125,8 @@ struct TotalsJson {
     /// Number of disks by state; every state is there.
     disks: BTreeMap<DiskState, usize>,
     classes: Vec<ClassJson>,
+    /// Under the policies of the root directory.
+    redundancy: RedundancySummary,
 }
 
 #[derive(Debug, Serialize)]
@@ -209,7 +212,7 @@ impl AppliedState {
         StatusJson {
             served: self.served_by(),
             health: self.health_json(),
-            totals: TotalsJson::new(&ClusterTotals::from_map(&self.shared.view.map)),
+            totals: TotalsJson::new(&self.shared.view),
             groups: GroupJson::all(&self.shared.view),
             domains: DomainJson::all(&self.shared.view, self.age_ms()),
             nodes: self
@@ -228,7 +231,8 @@ impl AppliedState {
 }
 
 impl TotalsJson {
-    fn new(totals: &ClusterTotals) -> Self {
+    fn new(view: &ClusterView) -> Self {
+        let (totals, data) = (ClusterTotals::from_map(&view.map), &view.data);
         let states = [
             DiskState::Active,
             DiskState::NoRead,
@@ -248,6 +252,7 @@ impl TotalsJson {
             blocks: totals.blocks(),
             disks: states.map(|state| (state, count(state))).into(),
             classes: classes.collect(),
+            redundancy: RedundancySummary::new(&data.root_policies, data.space, &view.map),
         }
     }
 }

@@ -8,9 +8,7 @@ use eggs_machine::{Fault, StoreRead};
 use eggs_proto::activity::{ClientName, Traffic};
 use eggs_proto::replicas::TroubleKind;
 use eggs_proto::{GroupId, GroupInfo, NodeId};
-use eggs_registry_state::{
-    BACKUP_AGE_MS_MAX, ClusterTotals, ClusterView, GroupCondition, replica_troubles,
-};
+use eggs_registry_state::{BACKUP_AGE_MS_MAX, ClusterView, GroupCondition, replica_troubles};
 use serde::Serialize;
 
 use super::event_list::{EventJson, EventPage};
@@ -92,7 +90,7 @@ impl OverviewJson {
         Ok(Self {
             served: seen.served_by(),
             health: seen.health_json(),
-            totals: TotalsJson::new(&ClusterTotals::from_map(&seen.shared.view.map)),
+            totals: TotalsJson::new(&seen.shared.view),
             host_states: fleet.count_hosts(),
             hosts: fleet.first_hosts(ROWS),
             groups: seen.shared.view.map.groups.len(),

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use eggs_proto::redundancy::Occupancy;
 use eggs_proto::registry::{SchemeInUse, Severity};
 use eggs_proto::work::WorkKind;
-use eggs_proto::{NodeId, ProcessRole, Scheme, StorageClass};
+use eggs_proto::{NodeId, ProcessRole, SHARED_DOMAINS, Scheme, StorageClass};
 
 use super::data::resume_or;
 use super::disks::{domains_of, silent_node};
@@ -13,6 +14,15 @@ use crate::{ClassTotals, ClusterTotals, ClusterView, FillLevel, SchemeNeeds};
 
 /// The remedy if the policies of the root directory fit, so that another directory is the cause.
 const LIST_POLICIES: &str = "policy list";
+
+const BELOW_SCHEME: &str = "FAILURE_DOMAINS_BELOW_SCHEME";
+const FULL: &str = "CLUSTER_FULL";
+const NEARLY_FULL: &str = "CLUSTER_NEARLY_FULL";
+const REDUCED: &str = "have reduced redundancy until they are repaired";
+const FULL_EFFECT: &str =
+    "writes fail with ENOSPC; deleted files free their space when their retention ends";
+const NEARLY_FULL_EFFECT: &str = "writes will fail with ENOSPC once the disks are full; add disks, \
+    or delete files and wait until their retention ends";
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let (totals, demands) = (&ClusterTotals::from_map(&view.map), &view.demands);
@@ -38,7 +48,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
                         Remedy::Command("disk list".into())
                     }
                     None if root.iter().any(|used| is_too_wide(used.scheme)) => {
-                        fitting_policy(totals)
+                        fitting_policy(view, totals)
                     }
                     None => Remedy::Command(LIST_POLICIES.into()),
                 };
@@ -47,17 +57,102 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             None => findings.push(missing_class(*class, root)),
         }
     }
+    if !findings.iter().any(|it| it.code == BELOW_SCHEME) {
+        findings.extend(check_root_form(view));
+    }
+    let remedy = || {
+        resume_or(
+            &view.data,
+            WorkKind::Collect,
+            Remedy::Command("du /".into()),
+        )
+    };
+    let of_root = check_usable_space(view, remedy);
+    let is_told = |code: &str| of_root.as_ref().is_some_and(|it| it.code == code);
     for (class, of_class) in &totals.classes {
         let least = demands
             .get(class)
             .map_or(1, |demand| demand.hardest.blocks_min());
-        let remedy = resume_or(
-            &view.data,
-            WorkKind::Collect,
-            Remedy::Command("du /".into()),
-        );
-        check_space(*class, least, of_class, remedy, findings);
+        let finding = check_space(*class, least, of_class, remedy());
+        findings.extend(finding.filter(|it| !is_told(&it.code) && !is_told(FULL)));
     }
+    findings.extend(of_root);
+}
+
+/// Checks that the large files of the root directory get all their blocks. The schemes in use do
+/// not tell that if EggsFS chooses them, or if blocks share failure domains.
+fn check_root_form(view: &ClusterView) -> Option<HealthFinding> {
+    let policies = &view.data.root_policies;
+    let plan = policies
+        .redundancy
+        .as_ref()
+        .map(|_| policies.plan_largest())?;
+    let places = |class| {
+        let disks = view.map.disks.iter();
+        let writable = disks.filter(|it| it.class == class && it.state.takes_writes());
+        Occupancy::empty(plan.form().spread).count_places(writable, plan.form().disks())
+    };
+    let (form, class) = (plan.form(), plan.class());
+    let healthy = places(class).max(places(class.other()));
+    let domains = view
+        .map
+        .count_domains(|it| it.state.takes_writes(), usize::MAX);
+    let (severity, affects) = match plan.interim {
+        _ if healthy == form.disks() => return None,
+        Some(interim) if healthy < form.blocks_safe() && domains >= interim.blocks_min() => (
+            Severity::Degraded,
+            "survive one more host, and take more space until the collector gives them their form",
+        ),
+        Some(_) if healthy < form.blocks_safe() => (Severity::Down, "cannot be written"),
+        None if healthy < form.scheme.blocks_min() => (Severity::Down, "cannot be written"),
+        Some(_) | None => (Severity::Degraded, REDUCED),
+    };
+    Some(HealthFinding {
+        code: BELOW_SCHEME.into(),
+        severity,
+        what: format!(
+            "{healthy} {class} disks have a place for a block; large files ({form}) need {}",
+            form.disks()
+        ),
+        affects: format!("new large files {affects}"),
+        remedy: silent_node(view, class)
+            .map_or(Remedy::Command("disk list".into()), Remedy::StartProcess),
+    })
+}
+
+/// Checks how much still fits under the policies of the root directory.
+fn check_usable_space(view: &ClusterView, remedy: impl Fn() -> Remedy) -> Option<HealthFinding> {
+    let space = view.data.space;
+    let size = space.writable_bytes.saturating_add(space.stored_bytes);
+    let is_full = space.writable_bytes < view.data.root_policies.extent_bytes_max();
+    // A cluster without any space for the policy lacks failure domains, or has not reported yet.
+    let is_known = space.limit.is_some() || space.reserved_bytes > 0 || space.writable_bytes > 0;
+    if !is_known
+        || (!is_full && FillLevel::from_space(size, space.writable_bytes) == FillLevel::Roomy)
+    {
+        return None;
+    }
+    let cause = match space.limit {
+        Some(domain) => format!("; {} needs another disk", view.map.name_domain(domain)),
+        None if space.reserved_bytes > 0 => "; the free space is kept for repair".to_owned(),
+        None => String::new(),
+    };
+    let (code, severity, left, affects) = match is_full {
+        true => (FULL, Severity::Down, "no space", FULL_EFFECT),
+        false => (
+            NEARLY_FULL,
+            Severity::Degraded,
+            "less than 5 % of the space",
+            NEARLY_FULL_EFFECT,
+        ),
+    };
+    Some(HealthFinding {
+        code: code.into(),
+        severity,
+        what: format!("{left} is left for files with full redundancy{cause}"),
+        affects: affects.into(),
+        remedy: (space.limit).map_or_else(remedy, |_| Remedy::Command("disk list".into())),
+    })
 }
 
 fn missing_class(class: StorageClass, root: &BTreeSet<SchemeInUse>) -> HealthFinding {
@@ -82,11 +177,14 @@ fn missing_class(class: StorageClass, root: &BTreeSet<SchemeInUse>) -> HealthFin
 }
 
 /// The command that sets the safest scheme for which every class has enough failure domains.
-fn fitting_policy(totals: &ClusterTotals) -> Remedy {
+fn fitting_policy(view: &ClusterView, totals: &ClusterTotals) -> Remedy {
     let domains = totals.classes.values().map(|class| class.domains_writable);
     let rows = match domains.min().unwrap_or(0) {
         // No policy helps: the state of the disks says more.
         0 => return Remedy::Command("disk list".into()),
+        _ if view.map.level.permits(&SHARED_DOMAINS) => {
+            return Remedy::Command("policy set / redundancy".into());
+        }
         few @ 1..=3 => format!("20M=1+{}", few - 1),
         some @ 4..=9 => format!("64K=1+2,20M={}+2", some - 2),
         more @ 10..=13 => format!("64K=1+3,20M={}+3", more - 3),
@@ -108,15 +206,11 @@ fn check_domains(
         let (severity, scheme, affects) = if healthy < least {
             (Severity::Down, demand.hardest, "cannot be written")
         } else {
-            (
-                Severity::Degraded,
-                demand.widest,
-                "have reduced redundancy until they are repaired",
-            )
+            (Severity::Degraded, demand.widest, REDUCED)
         };
         let (full, least) = (scheme.blocks(), scheme.blocks_min());
         findings.push(HealthFinding {
-            code: "FAILURE_DOMAINS_BELOW_SCHEME".into(),
+            code: BELOW_SCHEME.into(),
             severity,
             what: format!(
                 "{healthy} failure domains accept {class} blocks; {scheme} needs \
@@ -134,30 +228,24 @@ fn check_space(
     least: usize,
     totals: &ClassTotals,
     remedy: Remedy,
-    findings: &mut Vec<HealthFinding>,
-) {
+) -> Option<HealthFinding> {
     let healthy = totals.domains_writable;
     // Disks that are silent have no space to offer, but they are not full.
     let level = FillLevel::from_space(totals.writable_capacity_bytes, totals.available_bytes);
     if healthy >= least && totals.domains_with_space < least {
-        findings.push(HealthFinding {
-            code: "CLUSTER_FULL".into(),
+        return Some(HealthFinding {
+            code: FULL.into(),
             severity: Severity::Down,
             what: format!("the {class} disks are full"),
-            affects: "writes fail with ENOSPC; deleted files free their space when their \
-                      retention ends"
-                .into(),
-            remedy,
-        });
-    } else if healthy > 0 && level == FillLevel::NearlyFull {
-        findings.push(HealthFinding {
-            code: "CLUSTER_NEARLY_FULL".into(),
-            severity: Severity::Degraded,
-            what: format!("the {class} disks have less than 5 % free space"),
-            affects: "writes will fail with ENOSPC once the disks are full; add disks, or \
-                      delete files and wait until their retention ends"
-                .into(),
+            affects: FULL_EFFECT.into(),
             remedy,
         });
     }
+    (healthy > 0 && level == FillLevel::NearlyFull).then(|| HealthFinding {
+        code: NEARLY_FULL.into(),
+        severity: Severity::Degraded,
+        what: format!("the {class} disks have less than 5 % free space"),
+        affects: NEARLY_FULL_EFFECT.into(),
+        remedy,
+    })
 }

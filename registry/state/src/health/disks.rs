@@ -213,7 +213,9 @@ fn check_nearly_full(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             "less than 5 % of the space is free on {}",
             describe_disks(&disks)
         ),
-        affects: "shards place new blocks on other disks; reading and deleting work".into(),
+        affects:
+            "these disks get few new blocks, and none when they are full; reading and deleting work"
+                .into(),
         remedy: Remedy::Command("disk list".into()),
     });
 }

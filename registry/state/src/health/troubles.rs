@@ -127,8 +127,8 @@ fn explain_wait(view: &ClusterView, wait: RepairWait) -> (&'static str, Remedy) 
             }),
         ),
         RepairWait::NoDomain => (
-            "each working failure domain has a block of the extent already; bring the silent disks \
-             back, or add a host",
+            "no working disk may take a further block of the extent; bring the silent disks back, \
+             replace them, or add a host",
             start.unwrap_or(list),
         ),
         RepairWait::NoSpace => (

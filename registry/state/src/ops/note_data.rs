@@ -124,7 +124,7 @@ fn forget_unfit_schemes(tx: &mut Transaction<'_>, record: &DataRecord) -> Result
         let of_class = domains.iter().filter(|(class, _)| *class == used.class);
         of_class.count() >= used.scheme.blocks()
     };
-    let root = record.root_schemes();
+    let root = schemes::asked_by(&schemes::read_root_policies(tx.store, record)?.0);
     let mut was_dropped = false;
     for (used, _) in schemes::list(tx.store)? {
         if !fits(&used) && !root.contains(&used) {

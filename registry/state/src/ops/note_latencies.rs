@@ -9,7 +9,7 @@ use eggs_proto::{DiskId, DiskState};
 use crate::disk_latency::{DiskLatency, PeerLatencies};
 use crate::map_log::MapEntry;
 use crate::transaction::Transaction;
-use crate::{SlowRules, disks, redundancy_guard, schemes};
+use crate::{SlowRules, disks, redundancy_guard};
 
 /// Stores the latencies, compares each disk with its peers, and sets slow disks aside within the
 /// limits of [`crate::redundancy_guard`]. Ignores unknown disks; never refuses.
@@ -48,7 +48,7 @@ pub(crate) fn note_latencies(
                 .apply_verdict(verdict, rules, observed_ms);
         }
     }
-    redundancy_guard::limit_disks_out_of_use(&mut records, &schemes::read_demands(tx.store)?);
+    redundancy_guard::limit_disks_out_of_use(&mut records, tx.store)?;
     for (id, record) in &records {
         let condition = &record.condition;
         let Some((latency, fenced, state)) = before.get(id) else {

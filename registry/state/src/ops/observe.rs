@@ -19,7 +19,7 @@ use crate::record::{DiskRecord, GroupRecord, NodeRecord};
 use crate::replicas::HandoverRecord;
 use crate::tables::{self, DISKS, GROUPS, NODES};
 use crate::transaction::Transaction;
-use crate::{ELAPSED_MS_MAX, disks, redundancy_guard, schemes};
+use crate::{ELAPSED_MS_MAX, disks, redundancy_guard};
 
 /// Heartbeats that the leader collected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -181,8 +181,8 @@ fn decide_states(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats) -> Res
     }
     touched.extend(redundancy_guard::limit_disks_out_of_use(
         &mut records,
-        &schemes::read_demands(tx.store)?,
-    ));
+        tx.store,
+    )?);
     for id in touched {
         let Some(record) = records.get(&id) else {
             continue;

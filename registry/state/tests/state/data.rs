@@ -49,6 +49,7 @@ fn with_free(heartbeats: &[ProcessReport], mib: u64) -> Vec<ProcessReport> {
         .flat_map(|heartbeat| &mut heartbeat.disks)
     {
         (disk.capacity_bytes, disk.available_bytes) = (1 << 30, mib << 20);
+        disk.used_bytes = 0; // other files fill it, so repair needs little room
     }
     heartbeats
 }
@@ -140,7 +141,7 @@ fn a_shard_without_a_scrub_for_two_periods_is_a_finding() {
 #[test]
 fn disks_that_placement_passes_over_are_full() {
     let (mut registry, heartbeats) = Registry::healthy();
-    registry.seconds(1, &with_free(&heartbeats, 65));
+    registry.seconds(1, &with_free(&heartbeats, 67));
     assert_eq!(registry.codes(), NONE);
     registry.seconds(1, &with_free(&heartbeats, 63));
     assert_eq!(registry.codes(), ["CLUSTER_FULL", "CLUSTER_FULL"]);

@@ -46,14 +46,14 @@ const CODES: &[Described] = &[
     Described {
         code: "CLUSTER_FULL",
         severity: "down",
-        meaning: "Too few disks of a class have more than 64 MiB free.",
+        meaning: "No space is left for files with their full redundancy. If other hosts have space, the finding names the host that lacks it.",
         effect: "Writes fail with `ENOSPC`. Reading, deleting and repair work.",
-        action: "`eggscli du /` shows how much old versions hold. Delete files, or [keep old versions for a shorter time](../use/policies.md), or add disks.",
+        action: "`eggscli du /` shows how much old versions hold. Delete files, or [keep old versions for a shorter time](../use/policies.md), or [add disks](disks.md#see-how-much-can-still-be-written).",
     },
     Described {
         code: "CLUSTER_NEARLY_FULL",
         severity: "degraded",
-        meaning: "Less than 5 % of the space of a class is left.",
+        meaning: "Less than 5 % is left of the space for files with their full redundancy, or of the space of a class.",
         effect: "Writes will fail with `ENOSPC` when it is used up.",
         action: "As for `CLUSTER_FULL`.",
     },
@@ -103,7 +103,7 @@ const CODES: &[Described] = &[
         code: "DISK_NEARLY_FULL",
         severity: "degraded",
         meaning: "Less than 5 % of a disk is left.",
-        effect: "New blocks go to other disks.",
+        effect: "New blocks go to other disks if those may take them. Otherwise the cluster is nearly full.",
         action: "`df -h` shows whether other files fill the disk. Delete these, or add disks.",
     },
     Described {
@@ -144,9 +144,9 @@ const CODES: &[Described] = &[
     Described {
         code: "FAILURE_DOMAINS_BELOW_SCHEME",
         severity: "degraded or down",
-        meaning: "Fewer failure domains accept blocks than an erasure scheme needs. A scheme counts for 48 hours after its last use.",
-        effect: "Degraded: new files have fewer parity blocks at first. Down: new files with this scheme cannot be written.",
-        action: "Start the `eggsblocks` processes that are down. On a small cluster, [set a narrower scheme](../use/policies.md); `eggscli policy list` shows where one is set.",
+        meaning: "Fewer failure domains or disks accept blocks than an erasure scheme needs. A scheme counts for 48 hours after its last use.",
+        effect: "Degraded: new files survive fewer losses at first, and may take more space. Down: new files with this scheme cannot be written.",
+        action: "Start the `eggsblocks` processes that are down. If a scheme is too wide for the cluster, [let EggsFS choose one](../use/policies.md#choose-redundancy); `eggscli policy list` shows where one is set.",
     },
     Described {
         code: "FILES_ENDANGERED",

@@ -97,7 +97,7 @@ fn move_everything(cluster: &mut HandCluster, old: &BTreeSet<String>) -> Result<
     for scheme in ["3+1", "2+1"] {
         shell(
             cluster,
-            &format!("eggscli policy set /converted extent 20M={scheme}"),
+            &format!("eggscli policy set --yes /converted extent 20M={scheme}"),
         )?;
         shell(cluster, "eggscli gc convert /converted")?;
         eventually(BOUND, || {

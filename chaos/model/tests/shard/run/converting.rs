@@ -86,7 +86,7 @@ impl Run {
             note: String::new(),
             extent: NewExtent {
                 size,
-                class: StorageClass::Hdd,
+                placement: StorageClass::Hdd.into(),
                 layout: ExtentLayout::for_size(size, COPIES, 4096),
                 checksums: checksums.to_vec(),
                 exclude: Vec::new(),

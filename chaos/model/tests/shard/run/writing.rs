@@ -41,7 +41,7 @@ impl Run {
             note: String::new(),
             extent: NewExtent {
                 size,
-                class: StorageClass::Hdd,
+                placement: StorageClass::Hdd.into(),
                 layout: ExtentLayout::for_size(size, SCHEME, 4096),
                 checksums: checksums.clone(),
                 exclude: Vec::new(),
@@ -186,7 +186,7 @@ impl Run {
                     offset,
                     extent: NewExtent {
                         size: bytes,
-                        class: StorageClass::Hdd,
+                        placement: StorageClass::Hdd.into(),
                         layout: ExtentLayout::for_size(bytes, SCHEME, 4096),
                         checksums: checksums.clone(),
                         exclude: Vec::new(),

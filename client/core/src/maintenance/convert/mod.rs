@@ -4,8 +4,10 @@
 //! preview of an operator and for the collectors. [`Maintenance::convert_extent`] stores
 //! an extent anew.
 
+mod reform;
 mod target;
 mod walk;
 
-pub use target::{ClassDomains, OutdatedExtent};
+pub use reform::ReformCause;
+pub use target::{OutdatedExtent, StoredForm};
 pub use walk::{ConversionBatch, ConversionWalk, OutdatedFile};

@@ -2,23 +2,19 @@
 //!
 //! The size of stripes does not count: it is not worth reading and writing every byte.
 
-use std::collections::BTreeSet;
-
+use eggs_proto::redundancy::{ExtentForm, Spread, Topology};
 use eggs_proto::{
-    Attributes, ClusterMap, DATA_BLOCKS_MAX, DiskState, Extent, ExtentBody, ExtentLayout,
-    ExtentPlan, PARITY_BLOCKS_MAX, PolicySet, Scheme, StorageClass, Time,
+    Attributes, ClusterMap, Extent, ExtentBody, ExtentLayout, ExtentPlan, PolicySet, StorageClass,
+    Time,
 };
 
-/// No scheme needs more failure domains.
-const DOMAINS_MAX: usize = DATA_BLOCKS_MAX + PARITY_BLOCKS_MAX;
-
-/// The number of failure domains with disks of each class, up to the most that a scheme can use.
-///
-/// Disks that are away or full count, so that an outage changes no decision.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ClassDomains {
-    hdd: usize,
-    flash: usize,
+/// How the blocks of an extent are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct StoredForm {
+    /// Its scheme, and the spread that its blocks have.
+    pub form: ExtentForm,
+    /// Its storage class.
+    pub class: StorageClass,
 }
 
 /// An extent that is not stored as its policy says.
@@ -26,50 +22,32 @@ pub struct ClassDomains {
 pub struct OutdatedExtent {
     /// The extent, with all bytes that its blocks store.
     pub extent: Extent,
-    /// Its present scheme and class.
-    pub stored: (Scheme, StorageClass),
+    /// Its present form.
+    pub stored: StoredForm,
     /// How to store it.
     pub plan: ExtentPlan,
 }
 
-impl ClassDomains {
-    /// Counts the failure domains of a cluster.
-    pub fn from_map(map: &ClusterMap) -> Self {
-        let count = |class| {
-            let mut seen = BTreeSet::new();
-            let disks = map.disks.iter();
-            disks
-                .filter(|disk| disk.class == class && disk.state != DiskState::Decommissioned)
-                .filter(|disk| seen.insert(disk.domain))
-                .take(DOMAINS_MAX)
-                .count()
+impl StoredForm {
+    /// `None` for an extent without blocks.
+    pub(crate) fn of_extent(map: &ClusterMap, extent: &Extent) -> Option<Self> {
+        let ExtentBody::Blocks {
+            class,
+            layout: ExtentLayout { scheme, .. },
+            blocks,
+        } = &extent.body
+        else {
+            return None;
         };
-        Self {
-            hdd: count(StorageClass::Hdd),
-            flash: count(StorageClass::Flash),
-        }
+        let (scheme, spread) = (*scheme, Spread::of_blocks(map, *scheme, blocks, &[]));
+        let (form, class) = (ExtentForm { scheme, spread }, *class);
+        Some(Self { form, class })
     }
 
-    /// The most failure domains that one class has.
-    pub fn max_domains(self) -> usize {
-        self.hdd.max(self.flash)
-    }
-
-    /// Takes the other class if the planned one has too few failure domains, as a shard does.
-    pub(crate) fn adapt_plan(self, plan: ExtentPlan) -> ExtentPlan {
-        let (own, others, other) = match plan.class {
-            StorageClass::Hdd => (self.hdd, self.flash, StorageClass::Flash),
-            StorageClass::Flash => (self.flash, self.hdd, StorageClass::Hdd),
-        };
-        let is_better = |needed: usize| own < needed && others >= needed;
-        if is_better(plan.scheme.blocks()) || is_better(plan.scheme.blocks_min()) {
-            ExtentPlan {
-                class: other,
-                ..plan
-            }
-        } else {
-            plan
-        }
+    /// Returns true if the plan has the same scheme and class, and promises no more.
+    pub(crate) fn follows(self, plan: ExtentPlan) -> bool {
+        (self.form.scheme, self.class) == (plan.scheme, plan.class())
+            && self.form.promise() >= plan.form().promise()
     }
 }
 
@@ -81,18 +59,16 @@ impl OutdatedExtent {
         file: &Attributes,
         now: Time,
         policies: &PolicySet,
-        domains: ClassDomains,
+        (map, topology): (&ClusterMap, &Topology),
     ) -> Option<Self> {
         let extent = extent.unsliced();
-        let ExtentBody::Blocks { class, layout, .. } = &extent.body else {
-            return None;
+        let stored = StoredForm::of_extent(map, &extent)?;
+        let plan = match policies.age.is_due(file, now) {
+            true => policies.plan_on_class(extent.size, StorageClass::Hdd),
+            false => policies.plan_extent(extent.size),
         };
-        let mut plan = policies.plan_extent(extent.size);
-        if policies.age.is_due(file, now) {
-            plan.class = StorageClass::Hdd;
-        }
-        let (plan, stored) = (domains.adapt_plan(plan), (layout.scheme, *class));
-        (stored != (plan.scheme, plan.class)).then_some(Self {
+        let plan = plan.on_present_class(topology);
+        (!stored.follows(plan)).then_some(Self {
             extent,
             stored,
             plan,
@@ -100,15 +76,15 @@ impl OutdatedExtent {
     }
 
     /// Returns true if the extent is going to survive fewer losses.
-    pub(crate) const fn loses_parity(&self) -> bool {
-        self.plan.scheme.parity < self.stored.0.parity
+    pub(crate) fn loses_parity(&self) -> bool {
+        self.plan.form().promise() < self.stored.form.promise()
     }
 
-    /// Returns false if the conversion takes parity away that another directory with a hard link
-    /// of the file asks for.
+    /// Returns false if the conversion takes redundancy away that another directory with a hard
+    /// link of the file asks for.
     pub(crate) fn is_safe_for(&self, other: &PolicySet) -> bool {
-        let wanted = other.plan_extent(self.extent.size).scheme;
-        !self.loses_parity() || self.plan.scheme.parity >= wanted.parity
+        let wanted = other.plan_extent(self.extent.size).form().promise();
+        !self.loses_parity() || self.plan.form().promise() >= wanted
     }
 
     /// The layout that the extent is going to have.
@@ -120,17 +96,42 @@ impl OutdatedExtent {
 #[cfg(test)]
 mod tests {
     use eggs_proto::StorageClass::Hdd;
-    use eggs_proto::{FileTime, InodeId};
+    use eggs_proto::{
+        DiskId, DiskInfo, DiskState, FailureDomainId, FileTime, InodeId, NodeId, ProcessRole,
+        Scheme,
+    };
 
     use super::*;
 
     const MIB: u64 = 1 << 20;
     const DAY_MS: u64 = 86_400_000;
     const WRITTEN: Time = Time(100 * DAY_MS);
-    const LARGE: ClassDomains = ClassDomains { hdd: 14, flash: 14 };
+    const LARGE: [u32; 2] = [14, 14];
+
+    /// A cluster with so many failure domains of hard disks and of flash.
+    fn map_of([hdd, flash]: [u32; 2]) -> ClusterMap {
+        let disks = (0..hdd).map(|it| (it, Hdd));
+        let disks = disks.chain((0..flash).map(|it| (it, StorageClass::Flash)));
+        let disks = (1..).zip(disks).map(|(id, (domain, class))| DiskInfo {
+            disk_id: DiskId(id),
+            node: NodeId::new(ProcessRole::Blocks, domain),
+            domain: FailureDomainId(domain),
+            class,
+            state: DiskState::Active,
+            capacity_bytes: 0,
+            available_bytes: 0,
+            used_bytes: 0,
+            blocks: 0,
+            last_seen: Time(0),
+        });
+        ClusterMap {
+            disks: disks.collect(),
+            ..ClusterMap::default()
+        }
+    }
 
     /// The target of an extent on HDD of a file with this age in ms. Files move to HDD after a day.
-    fn target(size: u64, scheme: Scheme, domains: ClassDomains, age_ms: u64) -> Option<String> {
+    fn target(size: u64, scheme: Scheme, domains: [u32; 2], age_ms: u64) -> Option<String> {
         let body = ExtentBody::Blocks {
             class: Hdd,
             layout: ExtentLayout::for_size(size, scheme, 4096),
@@ -155,9 +156,14 @@ mod tests {
         policies.age.hdd_after_ms = Some(DAY_MS);
         let offset = 0;
         let extent = Extent::whole(offset, size, body);
-        let outdated =
-            OutdatedExtent::detect(extent, &file, Time(WRITTEN.0 + age_ms), &policies, domains)?;
-        Some(format!("{} {}", outdated.plan.scheme, outdated.plan.class))
+        let (map, now) = (map_of(domains), Time(WRITTEN.0 + age_ms));
+        let cluster = (&map, &Topology::from_map(&map));
+        let outdated = OutdatedExtent::detect(extent, &file, now, &policies, cluster)?;
+        Some(format!(
+            "{} {}",
+            outdated.plan.scheme,
+            outdated.plan.class()
+        ))
     }
 
     #[test]
@@ -191,10 +197,14 @@ mod tests {
             let (offset, size, body) = (0, MIB, ExtentBody::Hole);
             let outdated = OutdatedExtent {
                 extent: Extent::whole(offset, size, body),
-                stored: (scheme(from), Hdd),
+                stored: StoredForm {
+                    form: ExtentForm::apart(scheme(from)),
+                    class: Hdd,
+                },
                 plan: ExtentPlan {
                     scheme: scheme(to),
-                    class: Hdd,
+                    placement: Hdd.into(),
+                    interim: None,
                     stripe_bytes: 4096,
                 },
             };
@@ -219,14 +229,14 @@ mod tests {
     #[test]
     fn a_class_with_too_few_domains_is_no_target() {
         for (hdd, flash) in [(14, 0), (14, 7), (5, 4)] {
-            let domains = ClassDomains { hdd, flash };
+            let domains = [hdd, flash];
             assert_eq!(
                 target(MIB, Scheme { data: 4, parity: 4 }, domains, 0),
                 None,
                 "{domains:?}"
             );
         }
-        let domains = ClassDomains { hdd: 7, flash: 7 };
+        let domains = [7, 7];
         assert_eq!(
             target(MIB, Scheme { data: 4, parity: 4 }, domains, 0).unwrap(),
             "4+4 FLASH"

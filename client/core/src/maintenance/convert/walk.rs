@@ -5,7 +5,7 @@ use eggs_proto::{Attributes, Extent, InodeId, InodeKind, Refusal, Time};
 use futures::stream::{self, StreamExt as _};
 use serde::{Deserialize, Serialize};
 
-use super::target::{ClassDomains, OutdatedExtent};
+use super::target::OutdatedExtent;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::namespace::ExtentSource;
@@ -92,6 +92,13 @@ impl ConversionBatch {
         self.files.retain(|(file, _)| is_wanted(*file));
     }
 
+    /// Keeps only the first `most` files that are known to have more than so many bytes.
+    pub fn retain_larger(&mut self, bytes: u64, most: usize) {
+        self.files
+            .retain(|(_, it)| it.is_some_and(|it| it.size > bytes));
+        self.files.truncate(most);
+    }
+
     /// Calls `visit` with all outdated extents, for several files at the same time. Returns the
     /// files that could not be examined.
     pub async fn visit_outdated(
@@ -105,10 +112,9 @@ impl ConversionBatch {
         let (map, visit) = (client.map(), &visit);
         // A collector may have fetched its map long ago, but it knows the date.
         let now = eggs_rpc::clock::agreed_date().unwrap_or(map.time);
-        let domains = ClassDomains::from_map(&map);
         let results = stream::iter(&self.files).map(|(file, attributes)| async move {
             match self
-                .visit_file(client, *file, *attributes, domains, now, visit)
+                .visit_file(client, *file, *attributes, now, visit)
                 .await
             {
                 // The file was removed or replaced after it was listed.
@@ -125,7 +131,6 @@ impl ConversionBatch {
         client: &Client,
         file: InodeId,
         attributes: Option<Attributes>,
-        domains: ClassDomains,
         now: Time,
         visit: &impl AsyncFn(OutdatedFile),
     ) -> Result<(), ClientError> {
@@ -145,8 +150,10 @@ impl ConversionBatch {
                 .await?;
             next = page.extents.last().map(Extent::end).filter(|_| page.more);
             let policies = client.policies(self.dir).await?;
+            let known = client.inner.cluster.known_cluster();
+            let cluster = (&*known.map, known.topology());
             let judge =
-                |extent| OutdatedExtent::detect(extent, &attributes, now, &policies, domains);
+                |extent| OutdatedExtent::detect(extent, &attributes, now, &policies, cluster);
             let mut extents: Vec<_> = page
                 .extents
                 .into_iter()

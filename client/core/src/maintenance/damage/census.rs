@@ -168,13 +168,14 @@ mod tests {
         ];
         for (number, (stage, spare, is_repairable)) in (1..).zip(files) {
             let risk = ExtentRisk {
-                spare,
+                spare: spare.map(|domains| eggs_proto::redundancy::Losses { domains, disks: 0 }),
                 scheme: Scheme { data: 1, parity: 2 },
                 damaged: 1,
                 missing: 0,
                 silent: 0,
                 crowded: 0,
                 is_repairable,
+                promise: Default::default(),
             };
             let found = DamagedFile {
                 file: file(number),

@@ -153,7 +153,8 @@ impl Maintenance<'_> {
         let deadline = IdleDeadline::new(self.deadline());
         let transfer = self.inner.uploads.prepare_transfer(bytes.len() as u64);
         transfer.begin(&deadline).await?;
-        let written = write_block(&self.inner, place, bytes.into(), &transfer, &deadline).await;
+        let written =
+            write_block(&self.inner, place, bytes.into(), None, &transfer, &deadline).await;
         if let Err(error) = &written {
             let disk_id = place.facts.disk_id;
             self.inner

@@ -58,7 +58,7 @@ impl ModelFile {
                 state: BlockState::Stored,
             };
             let body = ExtentBody::Blocks {
-                class: plan.class,
+                class: plan.class(),
                 layout: ExtentLayout::for_size(size, plan.scheme, plan.stripe_bytes),
                 blocks: vec![block],
             };

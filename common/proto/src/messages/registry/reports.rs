@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::{ClockSample, ClockSkew};
 use crate::meta::GroupMembers;
+use crate::redundancy::{ExtentForm, PlacementRule, Topology};
 use crate::replicas::ReplicaReport;
 use crate::work::{WorkKind, WorkProgress};
 use crate::{NodeId, Scheme, StorageClass};
@@ -88,6 +89,37 @@ pub struct SchemeInUse {
     pub class: StorageClass,
     /// The numbers of data and parity blocks.
     pub scheme: Scheme,
+}
+
+impl SchemeInUse {
+    /// What these plans ask of the storage classes that the cluster has.
+    pub fn of_plans(
+        plans: impl Iterator<Item = crate::ExtentPlan>,
+        topology: &Topology,
+    ) -> std::collections::BTreeSet<Self> {
+        let used = plans.filter_map(|plan| {
+            let classes = [plan.class(), plan.class().other()].into_iter();
+            let mut present = classes.filter(|class| topology.of_class(*class).domains() > 0);
+            Self::of_rule(plan.scheme, plan.with_class(present.next()?).rule())
+        });
+        used.collect()
+    }
+
+    /// What an extent asks of the failure domains, as a scheme with one block in each. `None` for
+    /// an invalid scheme.
+    ///
+    /// A scheme that EggsFS has chosen asks only that its losses are survived, because another one
+    /// takes its place when the cluster shrinks.
+    pub fn of_rule(scheme: Scheme, rule: PlacementRule) -> Option<Self> {
+        let spread = rule.spread;
+        let form = Some(ExtentForm { scheme, spread }).filter(|form| form.is_valid())?;
+        let (data, parity) = match (rule.is_listed, form.promise().domains) {
+            (true, parity) => (form.domains().saturating_sub(parity.into()).max(1), parity),
+            (false, _) => (1, rule.largest.promise().domains),
+        };
+        let (class, scheme) = (rule.class, Scheme::new(data as u8, parity)?);
+        Some(Self { class, scheme })
+    }
 }
 
 /// How much space a process has for metadata.

@@ -14,10 +14,10 @@ use super::{
     NewDentry, NewTransient, PlacedBlock, PreallocateExtents, Publish, RecordEntries,
     ReleaseDentry, ReleaseSnapshot, RelinkExtent, RemoveDirectory, RemoveSubdirectory, RemoveXattr,
     RenameDentry, RenewDraft, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles,
-    ReserveName, RestoreDentry, ReviveDirectory, SaveDraft, ScheduleSnapshots, SetAttributes,
-    SetLocks, SetPolicy, SetXattr, SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees,
-    ShardReply, ShareExtents, SharedExtents, StartedFile, StoreDigests, TraceAncestors,
-    UndeleteFile, UnlinkFile, UpdateSnapshot, WatchFiles,
+    ReserveName, RestartExtent, RestoreDentry, ReviveDirectory, SaveDraft, ScheduleSnapshots,
+    SetAttributes, SetLocks, SetPolicy, SetXattr, SettleAbandoned, SettleDirectory,
+    SettleReferences, SettleTrees, ShardReply, ShareExtents, SharedExtents, StartedFile,
+    StoreDigests, TraceAncestors, UndeleteFile, UnlinkFile, UpdateSnapshot, WatchFiles,
 };
 use crate::fsck::ShardFix;
 use crate::snapshot::SnapshotInfo;
@@ -115,6 +115,7 @@ macro_rules! shard_changes {
             TraceAncestors(TraceAncestors) -> Ancestors,
             Delegate(DelegateDirectories) -> Vec<DelegatedDirectory>,
             Preallocate(PreallocateExtents) -> Vec<StartedFile>,
+            RestartExtent(RestartExtent) -> Vec<PlacedBlock>,
         }
     };
 }
@@ -129,3 +130,31 @@ macro_rules! define {
 }
 
 shard_changes!(define);
+
+impl ShardChange {
+    /// The extent for which this change asks for disks.
+    pub const fn new_extent(&self) -> Option<&super::NewExtent> {
+        match self {
+            Self::AddExtent(AddExtent { extent, .. })
+            | Self::Preallocate(PreallocateExtents { extent, .. })
+            | Self::RestartExtent(RestartExtent { extent, .. })
+            | Self::CreateWithExtent(CreateWithExtent { extent, .. }) => Some(extent),
+            _without_extent => None,
+        }
+    }
+
+    /// Returns true if only a cluster with [`SHARED_DOMAINS`](crate::SHARED_DOMAINS) takes this.
+    pub fn needs_shared_domains(&self) -> bool {
+        use crate::{Policy, redundancy::Placement};
+        let placement = self.new_extent().map(|extent| extent.placement);
+        matches!(placement, Some(Placement::Ruled(_)))
+            || matches!(
+                self,
+                Self::RestartExtent(_)
+                    | Self::SetPolicy(SetPolicy {
+                        policy: Policy::Redundancy(_),
+                        ..
+                    })
+            )
+    }
+}

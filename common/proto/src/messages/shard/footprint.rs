@@ -21,6 +21,7 @@ macro_rules! transient_write {
             | $crate::shard::ShardChange::AddExtent(_)
             | $crate::shard::ShardChange::ShareExtents(_)
             | $crate::shard::ShardChange::ReplaceBlocks(_)
+            | $crate::shard::ShardChange::RestartExtent(_)
             | $crate::shard::ShardChange::CertifyExtent(_)
             | $crate::shard::ShardChange::KeepAlive(_)
             | $crate::shard::ShardChange::Abort(_)

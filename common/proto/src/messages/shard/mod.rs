@@ -86,7 +86,7 @@ pub use write::{
     AbortTransient, AddExtent, AddHole, AddInline, CertifyExtent, CreateFile, CreateTransient,
     CreateWithExtent, ExtentProofs, KeepAlive, LastContent, NewExtent, PreallocateExtents,
     PreallocatedExtent, Publish, PublishTarget, ReplaceBlocks, ReserveFiles, ReserveName,
-    ShareExtents,
+    RestartExtent, ShareExtents,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -197,6 +197,13 @@ pub enum ShardQuery {
     /// The settings of a directory, also of a removed one. It needs
     /// [`KEPT_SETTINGS`](crate::KEPT_SETTINGS). → `Settings`
     Settings { dir: InodeId },
+    /// Like `Directory`, with the policies as they were set. `Directory` replaces a redundancy
+    /// policy with schemes that clients of 0.3.0 can write. It needs
+    /// [`SHARED_DOMAINS`](crate::SHARED_DOMAINS). → `Directory`
+    Policies { dir: InodeId },
+    /// The forms of extents under the policies that are set on this directory itself. It needs
+    /// [`SHARED_DOMAINS`](crate::SHARED_DOMAINS). → `Forms`
+    Forms { dir: InodeId },
 }
 
 impl ShardQuery {
@@ -211,6 +218,14 @@ impl ShardQuery {
         }
     }
 
+    /// Asks for a directory with its policies as they were set, in a cluster of this level.
+    pub const fn directory(dir: InodeId, level: crate::FeatureLevel) -> Self {
+        match level.permits(&crate::SHARED_DOMAINS) {
+            true => Self::Policies { dir },
+            false => Self::Directory { dir },
+        }
+    }
+
     /// The inode that it is about; `None` if it is about the whole shard.
     pub fn subject(&self) -> Option<InodeId> {
         match self {
@@ -219,6 +234,8 @@ impl ShardQuery {
             | Self::ListImages { dir, .. }
             | Self::Directory { dir }
             | Self::Settings { dir }
+            | Self::Policies { dir }
+            | Self::Forms { dir }
             | Self::Versions { dir, .. }
             | Self::Walk { dir, .. }
             | Self::Catalog { tree: dir }

@@ -143,6 +143,7 @@ pub enum ShardReply {
     /// The reply to `SettleAbandoned`.
     Settled(DraftSuccessor),
     Settings(DirectorySettings),
+    Forms(crate::redundancy::ExtentForms),
 }
 
 variants! {

@@ -4,9 +4,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::Replace;
+use crate::redundancy::Placement;
 use crate::{
     Checksum, ContentStamp, Cookie, DiskId, ExtentLayout, FileTime, InodeId, MacTag, Name,
-    NewAttributes, QuotaRule, Scheme, StorageClass,
+    NewAttributes, QuotaRule, Scheme,
 };
 
 /// Starts a transient file.
@@ -107,7 +108,7 @@ pub struct AddExtent {
 pub struct NewExtent {
     /// Bytes of the file in it.
     pub size: u64,
-    pub class: StorageClass,
+    pub placement: Placement,
     /// The erasure scheme and the size of stripes.
     pub layout: ExtentLayout,
     /// One for each of the `D+P` blocks.
@@ -118,10 +119,10 @@ pub struct NewExtent {
 
 impl NewExtent {
     /// An extent whose content is not known yet. The capabilities of its blocks permit any content.
-    pub fn for_preallocation(class: StorageClass, scheme: Scheme, exclude: Vec<DiskId>) -> Self {
+    pub fn for_preallocation(placement: Placement, scheme: Scheme, exclude: Vec<DiskId>) -> Self {
         Self {
             size: 1,
-            class,
+            placement,
             layout: ExtentLayout::for_size(1, scheme, 1),
             checksums: vec![Checksum::OF_PREALLOCATION; scheme.blocks()],
             exclude,
@@ -162,6 +163,19 @@ pub struct ReplaceBlocks {
     /// Disks that placement must avoid, besides those of the blocks. If it is empty, the blocks may
     /// stay on their disks: the writer needs only new capabilities.
     pub exclude: Vec<DiskId>,
+}
+
+/// Gives an extent that is not certified yet another encoding of the same bytes. Its blocks go to
+/// the garbage. The reply says where to write each new block. It needs
+/// [`SHARED_DOMAINS`](crate::SHARED_DOMAINS).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestartExtent {
+    pub file: InodeId,
+    pub cookie: Cookie,
+    /// The first byte of the extent.
+    pub offset: u64,
+    /// It must have the size of the old one.
+    pub extent: NewExtent,
 }
 
 /// Proves that the blocks of an extent are stored.

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
+use eggs_proto::redundancy::{Placement, RedundancyPolicy, SmallFiles, Spread};
 use eggs_proto::registry::{RegistryCall, RegistryReply, RegistryRequest};
 use eggs_proto::shard::*;
 use eggs_proto::*;
@@ -75,7 +76,7 @@ fn the_kernel_codec_is_current() {
     }
     trace! {
         Urgency FilePlace QueryRoute Replace XattrMode NewTime StorageClass BlockState DiskState ExtentBody
-        EditPolicy DurabilityPolicy Policy LastContent PublishTarget LockKind LockSpace DraftEnding KeepOld
+        Spread Placement SmallFiles RedundancyPolicy EditPolicy DurabilityPolicy Policy LastContent PublishTarget LockKind LockSpace DraftEnding KeepOld
         QuotaRule ContentChange ShardQuery ShardChange ShardRequest ShardCall ShardReply
         CdcOperation CdcRequest CdcReply BlockRequest BlockReply BlockRefusal RegistryRequest
         RegistryCall RegistryReply CallError

@@ -7,7 +7,7 @@ use eggs_proto::shard::AssignToHdd;
 use eggs_proto::{ExtentBody, Refusal, StorageClass};
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::placement::relocation::BlockRelocation;
+use crate::placement::relocation::{BlockRelocation, OldBlock};
 use crate::placement::too_few_domains;
 use crate::prepare::PrepareContext;
 use crate::records::FileLifecycle;
@@ -28,12 +28,13 @@ impl Operation for AssignToHdd {
         };
         let all = BlockRelocation {
             class: StorageClass::Hdd,
-            block_bytes: layout.block_bytes(),
+            layout: *layout,
+            old: OldBlock::Leaves,
             blocks,
             indexes: &(0..).take(blocks.len()).collect::<Vec<u8>>(),
             exclude: Vec::new(),
         };
-        let places = all.choose_together(context, &[]).iter().flatten().count();
+        let places = all.choose_disks(context, &[]).iter().flatten().count();
         if places < blocks.len() {
             return Err(too_few_domains(places, blocks.len()).into());
         }

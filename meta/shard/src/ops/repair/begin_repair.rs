@@ -11,15 +11,14 @@ use std::collections::BTreeSet;
 
 use eggs_proto::shard::{BeginRepair, RepairTarget, StartedFile};
 use eggs_proto::{
-    BlockState, CAPABILITY_MS, Cookie, DiskId, Extent, ExtentBlock, ExtentBody, ExtentLayout,
-    InodeKind, InvalidArgument, NewAttributes, REPAIR_BLOCKS_MAX, Refusal, Scheme, StorageClass,
-    TRANSIENT_MS,
+    CAPABILITY_MS, Cookie, DiskId, Extent, ExtentBlock, ExtentBody, ExtentLayout, InodeKind,
+    InvalidArgument, NewAttributes, REPAIR_BLOCKS_MAX, Refusal, Scheme, StorageClass, TRANSIENT_MS,
 };
 
 use crate::RepairDisks;
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::ops::write::add_extent::{name_block, place_block};
-use crate::placement::relocation::{BlockRelocation, blocks_at};
+use crate::placement::relocation::{BlockRelocation, OldBlock, blocks_at, permits_move};
 use crate::placement::too_few_domains;
 use crate::prepare::{PrepareContext, check_exclude, disks_of};
 use crate::records::{CommonAttributes, ExtentRecord, TransientState};
@@ -52,7 +51,8 @@ impl Operation for BeginRepair {
         }
         let places = BlockRelocation {
             class,
-            block_bytes: layout.block_bytes(),
+            layout,
+            old: OldBlock::MayStay,
             blocks: &blocks,
             indexes: &target.indexes,
             exclude: self.exclude.clone(),
@@ -64,7 +64,7 @@ impl Operation for BeginRepair {
         });
         Ok(RepairDisks {
             cookie: context.new_cookie(),
-            disks: places.choose_apart(context, &sticky),
+            disks: places.choose_disks(context, &sticky),
         })
     }
 
@@ -75,14 +75,20 @@ impl Operation for BeginRepair {
     ) -> OpResult<StartedFile> {
         let target = &self.target;
         let (class, layout, blocks) = open_extent(state, target)?.1;
-        check_disks(&blocks, target, &disks)?;
+        if !permits_move(&layout, &blocks, &target.indexes, &disks) {
+            return Err(Refusal::Locked.into()); // the extent has changed since the leader chose
+        }
         let chosen: Vec<(u8, DiskId)> = (target.indexes.iter().zip(&disks))
             .filter_map(|(index, disk_id)| Some((*index, (*disk_id)?)))
             .collect();
-        let parity = chosen.len().checked_sub(1).ok_or(too_few_domains(0, 1))?;
+        let further = chosen.len().checked_sub(1).ok_or(too_few_domains(0, 1))? as u8;
+        // Only data blocks may share a disk.
+        let scheme = match BTreeSet::from_iter(disks.iter().flatten()).len() == chosen.len() {
+            true => Scheme::new(1, further),
+            false => Scheme::new(1 + further, 0),
+        };
         let copies = ExtentLayout {
-            scheme: Scheme::new(1, u8::try_from(parity).unwrap_or(u8::MAX))
-                .ok_or(InvalidArgument::List)?,
+            scheme: scheme.ok_or(InvalidArgument::List)?,
             ..layout
         };
         let expiry = state.date.plus_ms(CAPABILITY_MS);
@@ -147,27 +153,6 @@ pub(super) fn open_extent(
 pub(super) fn block_at(blocks: &[ExtentBlock], index: u8) -> Result<&ExtentBlock, Refusal> {
     let block = blocks.get(usize::from(index));
     block.ok_or(Refusal::Invalid(InvalidArgument::List))
-}
-
-/// Refuses the leader's choice if the extent has changed since.
-fn check_disks(
-    blocks: &[ExtentBlock],
-    target: &RepairTarget,
-    disks: &[Option<DiskId>],
-) -> OpResult<()> {
-    let stays = |index: &u8, block: &ExtentBlock| {
-        block.state != BlockState::Missing && !target.indexes.contains(index)
-    };
-    let kept = (0u8..)
-        .zip(blocks)
-        .filter(|(index, block)| stays(index, block));
-    let taken = kept.map(|(_, block)| block.disk_id);
-    let all: Vec<_> = taken.chain(disks.iter().flatten().copied()).collect();
-    let distinct: BTreeSet<_> = all.iter().collect();
-    if disks.len() != target.indexes.len() || distinct.len() != all.len() {
-        return Err(Refusal::Locked.into());
-    }
-    Ok(())
 }
 
 fn create_scratch(

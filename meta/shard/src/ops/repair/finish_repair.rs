@@ -1,8 +1,7 @@
 //! Replaces blocks of a published file with those of [`begin_repair`](super::begin_repair) whose
 //! writes are proved. The old blocks go to the garbage. So do new blocks without a proof.
 
-use std::collections::BTreeSet;
-
+use eggs_proto::redundancy::Spread;
 use eggs_proto::shard::{FinishRepair, RepairTarget};
 use eggs_proto::{BlockState, ExtentBlock, ExtentBody, InodeId, InvalidArgument, Refusal};
 
@@ -70,7 +69,10 @@ impl Operation for FinishRepair {
         if repaired == 0 {
             return Err(Refusal::NotCertified.into());
         }
-        check_distinct(&blocks)?;
+        // The comparison with `seen` already excludes this. A mistake here would lose data.
+        if !Spread::permits_disks(layout.scheme, blocks.iter().map(ExtentBlock::place)) {
+            return Err(Refusal::Changed.into());
+        }
         record.extent.body = ExtentBody::Blocks {
             class,
             layout,
@@ -110,19 +112,10 @@ fn blocks_of(record: &ExtentRecord) -> usize {
     }
 }
 
-/// Refuses two blocks on one disk. The comparison with `seen` already excludes this; a mistake
-/// here would lose data.
-fn check_distinct(blocks: &[ExtentBlock]) -> OpResult<()> {
-    let present = blocks.iter().filter(|b| b.state != BlockState::Missing);
-    let disks: Vec<_> = present.map(|block| block.disk_id).collect();
-    if disks.iter().collect::<BTreeSet<_>>().len() != disks.len() {
-        return Err(Refusal::Changed.into());
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use eggs_proto::shard::{
         BeginRepair, CollectVersion, FinishRepair, NewTransient, PlacedBlock, Replace, ReserveName,
         ShardChange, ShardQuery, ShardReply, ShareExtents, StartedFile, UnlinkFile,

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use eggs_proto::forward::ExtentFingerprint;
+use eggs_proto::redundancy::Spread;
 use eggs_proto::shard::{FoundContent, RelinkExtent};
 use eggs_proto::{
     BlockState, Cookie, ExtentBlock, ExtentBody, ExtentLayout, InodeId, InvalidArgument, Refusal,
@@ -85,11 +86,11 @@ fn check_blocks(
     size: u64,
 ) -> Result<(), InvalidArgument> {
     let placed = blocks.iter().filter(|b| b.state != BlockState::Missing);
-    let disks: BTreeSet<_> = placed.clone().map(|block| block.disk_id).collect();
     let numbers: BTreeSet<_> = placed.clone().map(|block| block.block).collect();
     let is_valid = layout.can_hold(size)
         && blocks.len() == layout.scheme.blocks()
-        && [disks.len(), numbers.len()] == [placed.count(); 2]
+        && numbers.len() == placed.count()
+        && Spread::permits_disks(layout.scheme, blocks.iter().map(ExtentBlock::place))
         && blocks.iter().all(|b| b.state != BlockState::Pending);
     is_valid.then_some(()).ok_or(InvalidArgument::List)
 }

@@ -3,9 +3,8 @@
 //! A block without a disk gets a number, disk 0 and the state `Missing`. The reply has no
 //! [`PlacedBlock`] for it.
 
-use std::collections::BTreeSet;
-
 use eggs_machine::bugs::{Bug, planted};
+use eggs_proto::redundancy::Spread;
 use eggs_proto::shard::{AddExtent, NewExtent, PlacedBlock};
 use eggs_proto::{
     BlockState, CAPABILITY_MS, Checksum, DiskId, EXCLUDE_MAX, Extent, ExtentBlock, ExtentBody,
@@ -72,6 +71,18 @@ pub(crate) fn append_extent(
     placement: &ChosenDisks,
 ) -> OpResult<Vec<PlacedBlock>> {
     let expiry = state.date.plus_ms(CAPABILITY_MS);
+    let (body, placed) = name_blocks(state, new, placement, expiry);
+    file.append_extent(state, Extent::whole(file.size, new.size, body), expiry)?;
+    Ok(placed)
+}
+
+/// Makes the blocks of a new extent. Also returns the permissions to write them until `expiry`.
+pub(super) fn name_blocks(
+    state: &mut ShardState<'_>,
+    new: &NewExtent,
+    placement: &ChosenDisks,
+    expiry: eggs_proto::Time,
+) -> (ExtentBody, Vec<PlacedBlock>) {
     let named = placement.disks.iter().zip(&new.checksums);
     let blocks: Vec<ExtentBlock> = named
         .map(|(disk_id, checksum)| name_block(state, *disk_id, *checksum))
@@ -86,9 +97,7 @@ pub(crate) fn append_extent(
         layout: new.layout,
         blocks,
     };
-    let extent = Extent::whole(file.size, new.size, body);
-    file.append_extent(state, extent, expiry)?;
-    Ok(placed)
+    (body, placed)
 }
 
 /// Checks that the request and the leader's choice match.
@@ -100,11 +109,10 @@ pub(crate) fn check_placement(extent: &NewExtent, placement: &ChosenDisks) -> Op
     if extent.exclude.len() > EXCLUDE_MAX {
         return Err(InvalidArgument::List.into());
     }
-    let chosen: Vec<_> = placement.disks.iter().flatten().collect();
-    let distinct: BTreeSet<_> = chosen.iter().collect();
+    let is_permitted = Spread::permits_disks(scheme, placement.disks.iter().copied());
     if placement.disks.len() != scheme.blocks()
-        || (distinct.len() != chosen.len() && !planted(Bug::DiskTakenTwice))
-        || chosen.len() < scheme.blocks_min()
+        || (!is_permitted && !planted(Bug::DiskTakenTwice))
+        || placement.disks.iter().flatten().count() < scheme.blocks_min()
     {
         return Err(InvalidArgument::Encoding.into());
     }
@@ -145,6 +153,8 @@ pub(crate) fn place_block(
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use eggs_proto::hello::PeerRole;
     use eggs_proto::shard::{ShardChange, ShardReply};
     use eggs_proto::{DiskState, ExtentProblem, Refusal, Time};

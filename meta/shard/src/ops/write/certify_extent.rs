@@ -125,7 +125,7 @@ pub(crate) fn certify_extent(
         }
     }
     let stored = blocks.iter().filter(|b| b.state == BlockState::Stored);
-    if stored.count() < layout.scheme.blocks_min() {
+    if ExtentBlock::count_disks(stored) < layout.scheme.blocks_min() {
         return Err(Refusal::NotCertified.into());
     }
     file.transient.pending_extents = file.transient.pending_extents.saturating_sub(1);

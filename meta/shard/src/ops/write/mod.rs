@@ -20,4 +20,5 @@ mod publish;
 mod replace_blocks;
 mod reserve;
 mod reserve_name;
+mod restart_extent;
 mod share_extents;

@@ -7,14 +7,14 @@ use std::collections::BTreeSet;
 
 use eggs_proto::shard::{PlacedBlock, ReplaceBlocks};
 use eggs_proto::{
-    BlockState, CAPABILITY_MS, DiskId, ExtentBlock, ExtentBody, ExtentProblem, InvalidArgument,
-    Refusal,
+    BlockState, CAPABILITY_MS, ExtentBlock, ExtentBody, ExtentLayout, ExtentProblem,
+    InvalidArgument, Refusal, SHARED_DOMAINS,
 };
 
 use super::add_extent::{name_block, place_block};
 use crate::ReplacementDisks;
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::placement::relocation::{BlockRelocation, blocks_at};
+use crate::placement::relocation::{BlockRelocation, OldBlock, blocks_at, permits_move};
 use crate::placement::too_few_domains;
 use crate::prepare::{PrepareContext, check_exclude, disks_of};
 use crate::records::ExtentRecord;
@@ -50,14 +50,15 @@ impl Operation for ReplaceBlocks {
         let failed = failed.filter(|_| !self.exclude.is_empty());
         let places = BlockRelocation {
             class,
-            block_bytes: layout.block_bytes(),
+            layout,
+            old: OldBlock::Leaves,
             blocks: &blocks,
             indexes: &self.indexes,
             exclude: self.exclude.iter().copied().chain(failed).collect(),
         };
         Ok(ReplacementDisks {
             seen: blocks.iter().map(|block| block.block).collect(),
-            disks: places.choose_together(context, &disks_of(read, self.file, self.offset)?),
+            disks: places.choose_disks(context, &disks_of(read, self.file, self.offset)?),
         })
     }
 
@@ -76,7 +77,7 @@ impl Operation for ReplaceBlocks {
         let ExtentBody::Blocks { layout, blocks, .. } = &mut record.extent.body else {
             return Err(ExtentProblem::State.into());
         };
-        check_indexes(blocks, &self.indexes, &replacement)?;
+        check_indexes(layout, blocks, &self.indexes, &replacement)?;
         let expiry = state.date.plus_ms(CAPABILITY_MS);
         let mut placed = Vec::new();
         for (index, disk_id) in self.indexes.iter().zip(&replacement.disks) {
@@ -84,13 +85,17 @@ impl Operation for ReplaceBlocks {
                 continue; // checked above
             };
             state.discard_block(block_facts(layout, block), write_expiry)?;
+            let meant = block.disk_id;
             *block = name_block(state, *disk_id, block.checksum);
+            if disk_id.is_none() && state.level.permits(&SHARED_DOMAINS) {
+                block.disk_id = meant; // it tells the spread of the extent
+            }
             if block.state == BlockState::Pending {
                 placed.push(place_block(*index, layout, block, expiry));
             }
         }
         let present = blocks.iter().filter(|b| b.state != BlockState::Missing);
-        let present = present.count();
+        let present = ExtentBlock::count_disks(present);
         if present < layout.scheme.blocks_min() {
             return Err(too_few_domains(present, layout.scheme.blocks_min()).into());
         }
@@ -111,6 +116,7 @@ impl Operation for ReplaceBlocks {
 }
 
 fn check_indexes(
+    layout: &ExtentLayout,
     blocks: &[ExtentBlock],
     indexes: &[u8],
     ReplacementDisks { seen, disks }: &ReplacementDisks,
@@ -130,12 +136,7 @@ fn check_indexes(
     if !blocks.iter().map(|block| &block.block).eq(seen) {
         return Err(Refusal::Locked.into()); // the leader chose for other blocks, so ask again
     }
-    let kept = (0u8..)
-        .zip(blocks)
-        .filter(|(index, block)| block.state != BlockState::Missing && !distinct.contains(index))
-        .map(|(_, block)| block.disk_id);
-    let all: Vec<DiskId> = kept.chain(disks.iter().flatten().copied()).collect();
-    if disks.len() != indexes.len() || all.iter().collect::<BTreeSet<_>>().len() != all.len() {
+    if !permits_move(layout, blocks, indexes, disks) {
         return Err(InvalidArgument::Encoding.into());
     }
     Ok(())
@@ -143,6 +144,7 @@ fn check_indexes(
 
 #[cfg(test)]
 mod tests {
+    use eggs_proto::DiskId;
     use eggs_proto::hello::PeerRole;
     use eggs_proto::shard::{NewTransient, PlacedBlock, ReplaceBlocks, ShardChange, ShardReply};
 

@@ -28,6 +28,8 @@ pub(crate) fn read_only_subject(query: &Q) -> Option<InodeId> {
         | Q::TestLock { .. }
         | Q::Catalog { .. }
         | Q::Settings { .. }
+        | Q::Policies { .. }
+        | Q::Forms { .. }
         | Q::DescribeFrozen { .. }
         | Q::ListFrozen { .. } => return None,
         Q::VisitTransients { .. }
