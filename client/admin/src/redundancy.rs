@@ -21,13 +21,18 @@ pub async fn fit_policy(client: &Client, policy: Policy, mode: RunMode) -> Admin
     if matches!(policy, Policy::Redundancy(_)) && !map.level.permits(&SHARED_DOMAINS) {
         reject!("this policy needs a finished upgrade; see `eggscli meta upgrade status`");
     }
+    let advice = match policy {
+        Policy::Extent(_) => {
+            "`eggscli policy set DIR redundancy` lets EggsFS choose schemes that fit"
+        }
+        _ => "ask for fewer losses",
+    };
     let (policy, objection) = judge_policy(&map, policy);
     match objection.filter(|_| mode == RunMode::Plan) {
         None => Ok(policy),
-        Some(objection) => reject!(
-            "{objection}; `eggscli policy set DIR redundancy` lets EggsFS choose schemes that fit, \
-             and `eggscli policy set --yes` sets this policy anyway"
-        ),
+        Some(objection) => {
+            reject!("{objection}; {advice}, or `eggscli policy set --yes` sets this policy anyway")
+        }
     }
 }
 
@@ -41,16 +46,17 @@ fn judge_policy(map: &ClusterMap, mut policy: Policy) -> (Policy, Option<String>
     let domains = topology.domains();
     if let Policy::Extent(schemes) = &policy
         && map.level.permits(&SHARED_DOMAINS)
-        && schemes
-            .rows
-            .iter()
-            .any(|row| row.scheme.blocks_min() > domains)
+        && (schemes.rows.iter()).any(|row| row.scheme.blocks() > domains)
     {
         let (schemes, domains) = (schemes.clone(), domains as u8);
         let shared = Policy::Redundancy(RedundancyPolicy::Listed { schemes, domains });
         let fits = |plan| {
             let (disks, form, _) = present(plan);
-            disks.can_hold(form)
+            // Otherwise an extent is safer with one block on each host, and without its last ones.
+            let apart = domains.saturating_sub(form.scheme.data.into());
+            let is_as_safe =
+                usize::from(form.promise().domains) >= apart.min(form.scheme.parity.into());
+            disks.can_hold(form) && is_as_safe
         };
         if resolve(&shared).all_plans().all(fits) {
             policy = shared;
@@ -63,20 +69,22 @@ fn judge_policy(map: &ClusterMap, mut policy: Policy) -> (Policy, Option<String>
     );
     let objection = set.all_plans().filter(|_| !is_default).find_map(|plan| {
         let (disks, form, interim) = present(plan);
-        let (needed, has) = (form.domains(), disks.domains());
+        let has = disks.domains();
         if !disks.can_hold(form) {
+            let (needed, places) = (form.disks(), disks.places(form.spread.disks_per_domain()));
             return Some(format!(
-                "{form} needs {needed} failure domains with {} disks, and the cluster has {has}",
-                form.disks()
+                "{} needs {needed} disks, and only {places} on the {has} hosts may take its blocks",
+                form.scheme
             ));
         }
-        // No policy helps a cluster of one host against the loss of that host.
-        let is_alone = domains == 1
-            && set
-                .redundancy
-                .as_ref()
-                .is_none_or(|_| !plan.rule().is_listed);
-        let goes_on = is_alone || interim.is_some() || disks.can_do_without_domain(form);
+        // The operator has not asked for hosts, or no policy could help a cluster of one host.
+        let may_stop = match set.redundancy {
+            Some(RedundancyPolicy::Survive { losses, .. }) => {
+                losses.is_none_or(|it| it.domains == 0)
+            }
+            Some(RedundancyPolicy::Listed { .. }) | None => domains == 1,
+        };
+        let goes_on = may_stop || interim.is_some() || disks.can_do_without_domain(form);
         (!goes_on).then(|| {
             let words = set.describe_redundancy();
             format!("{form} cannot be written while one of {has} hosts is down ({words})")
@@ -126,19 +134,26 @@ mod tests {
 
     #[test]
     fn a_scheme_that_stops_writes_with_a_host_down_needs_confirmation() {
-        for (hosts, data, parity) in [(3, 1, 2), (3, 1, 0), (1, 1, 0), (6, 4, 2), (3, 3, 6)] {
+        for (hosts, data, parity) in [
+            (3, 1, 2),
+            (3, 1, 0),
+            (1, 1, 0),
+            (6, 4, 2),
+            (3, 7, 5),
+            (1, 1, 2),
+        ] {
             assert_eq!(judge(hosts, listed(data, parity)).1, None);
         }
-        for (hosts, data, parity) in [(3, 2, 1), (2, 1, 1), (1, 1, 2), (0, 1, 0), (3, 7, 5)] {
+        for (hosts, data, parity) in [(3, 2, 1), (2, 1, 1), (0, 1, 0), (3, 10, 4)] {
             assert!(judge(hosts, listed(data, parity)).1.is_some());
         }
     }
 
     #[test]
-    fn a_wide_scheme_shares_the_hosts_only_if_it_could_not_be_written_otherwise() {
-        let is_shared = |policy| matches!(judge(3, policy).0, Policy::Redundancy(_));
-        assert!(is_shared(listed(7, 5)));
-        assert!(!is_shared(listed(1, 4)) && !is_shared(listed(10, 4)));
+    fn a_wide_scheme_shares_the_hosts_unless_that_makes_it_less_safe() {
+        let is_shared = |hosts, policy| matches!(judge(hosts, policy).0, Policy::Redundancy(_));
+        assert!(is_shared(3, listed(7, 5)) && is_shared(3, listed(2, 2)));
+        assert!(!is_shared(3, listed(10, 4)) && !is_shared(13, listed(10, 4)));
     }
 
     #[test]
@@ -155,6 +170,6 @@ mod tests {
             .1
         };
         assert_eq!([objection(1), objection(2)], [None, None]);
-        assert!(objection(3).unwrap().contains("needs 4 failure domains"));
+        assert!(objection(3).unwrap().contains("needs 4 disks"));
     }
 }

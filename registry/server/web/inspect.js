@@ -92,7 +92,8 @@ function policies(path, byKind) {
   const rows = all.map(({ policy, origin, text }) => {
     const [kind] = Object.keys(policy);
     const clear = origin === "set here" ? action("Inherit again", () => change({ clear: kind === "Redundancy" ? "Extent" : kind })) : "";
-    return [...describe(policy, text), origin, clear];
+    const [name, value] = describe(policy, text);
+    return [name, element("div", { class: "prose" }, value), origin, clear];
   });
   const editor = policyEditor(all.map(({ policy }) => policy));
   const set = action("Set", async () => change({ set: editor.policy() }));

@@ -53,7 +53,7 @@ function readRow(text) {
 const FIELDS = {
   Retention: [amount("keep_ms", "days", DAY_MS, "forever"), amount("keep_versions", "versions", 1, "all")],
   Extent: [{ key: "rows", words: "size=data+parity", attributes: {}, show: (rows) => rows.map(showRow).join(), read: (text) => text.split(",").map(readRow) }],
-  Redundancy: [amount("domains", "hosts", 1, "by cluster size"), amount("disks", "more disks", 1, "none"), { key: "small_files", ...oneOf("small files: fast or compact", "fast|compact") }],
+  Redundancy: [amount("domains", "hosts", 1, "by cluster size"), amount("disks", "more disks", 1, "none"), { key: "small_files", ...oneOf("(fast or compact)", "fast|compact") }],
   Class: [amount("flash_bytes_max", "MiB at most on flash", UNITS.M)],
   Stripe: [amount("stripe_bytes", "KiB", UNITS.K)],
   Inline: [amount("inline_bytes_max", "KiB at most", UNITS.K)],

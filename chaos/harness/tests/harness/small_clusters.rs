@@ -132,6 +132,17 @@ fn three_hosts_survive_each_host_and_a_further_disk() -> Result<()> {
         fs::rename(&disk, &away)?;
         cluster.eggsrun(&["start", &other])?.ok()?;
         eventually(BOUND, || check_set(&cluster, "files"))?;
+        if host == 0 {
+            let status = eventually(BOUND, || {
+                let status = cluster.cli(&["status"])?.stdout;
+                ensure!(
+                    status.contains("DISK_STALE") && status.contains("DISK_MISSING"),
+                    "{status}"
+                );
+                Ok(status)
+            })?;
+            assert!(!status.contains("UNREADABLE"), "{status}");
+        }
         cluster.eggsrun(&["kill", &other])?.ok()?;
         fs::rename(&away, &disk)?;
         cluster.eggsrun(&["start", &other])?.ok()?;

@@ -41,9 +41,9 @@ fn an_upload_continues_with_its_parts_unless_the_source_has_changed() -> Result<
         assert_eq!(told["size"], BYTES);
         assert!(fs::read(&target)? == content(seed));
         assert_eq!(names()?, std::slice::from_ref(&target));
-        // Each new part has 14 blocks, and the rest has 8.
+        // Each new part has 14 blocks, and the rest has 11.
         let new = cluster.blocks()?.len().saturating_sub(blocks) as u64;
-        assert!(new <= (3 - kept_parts) * 14 + 8, "{new} new blocks");
+        assert!(new <= (3 - kept_parts) * 14 + 11, "{new} new blocks");
         fs::remove_file(&target)?;
     }
     cluster.cli(&["fsck"])?.ok()?;

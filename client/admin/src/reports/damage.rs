@@ -223,7 +223,7 @@ impl DamageReport {
             any(|extent| extent.repairable)
                 .then_some("`eggscli gc status` shows the progress of repair"),
             any(|extent| extent.survives_losses.is_some() && !extent.repairable).then_some(
-                "repair needs a failure domain for each block; start or add storage hosts",
+                "repair has no place for some blocks; start storage hosts, or add disks or hosts",
             ),
         ];
         advice.into_iter().flatten().collect()

@@ -278,6 +278,10 @@ impl Display for StatusReport {
             }
             (self.conversion_gain.iter()).try_for_each(|gain| writeln!(f, "  {gain}"))?;
             write!(f, "writable: {}", show_size(redundancy.writable_bytes))?;
+            let mut codes = self.health.findings.iter().map(|it| it.code.as_str());
+            if codes.any(|code| code == "FAILURE_DOMAINS_BELOW_SCHEME") {
+                write!(f, " once all disks take blocks")?;
+            }
             if redundancy.reserved_bytes > 0 {
                 let reserved = show_size(redundancy.reserved_bytes);
                 write!(f, ", besides {reserved} that are kept for repair")?;

@@ -11,7 +11,7 @@ use eggs_client::maintenance::{ConversionWalk, OutdatedFile};
 use eggs_proto::conversion::ConversionScope;
 use eggs_proto::redundancy::{ExtentForm, Losses, Topology};
 use eggs_proto::settings::SettingChange;
-use eggs_proto::{InodeId, StorageClass};
+use eggs_proto::{Extent, ExtentBody, InodeId, StorageClass};
 use serde::Serialize;
 
 use crate::error::{AdminResult, ErrorContext as _, reject};
@@ -176,7 +176,12 @@ pub(crate) async fn sample_conversion(client: &Client) -> Option<ConversionGain>
             };
             batch.retain_larger(LARGE_BYTES, FILES_MAX - examined);
             examined += batch.files();
-            let add_file = async |file: OutdatedFile| totals.borrow_mut().add_file(&file);
+            let add_file = async |file: OutdatedFile| {
+                // The collector completes the others by itself.
+                if file.extents.iter().all(|it| is_complete(&it.extent)) {
+                    totals.borrow_mut().add_file(&file);
+                }
+            };
             batch.visit_outdated(client, add_file).await;
             if examined == FILES_MAX {
                 return;
@@ -198,6 +203,13 @@ pub(crate) async fn sample_conversion(client: &Client) -> Option<ConversionGain>
     let is_gain =
         gain.physical_bytes_after < gain.physical_bytes || gain.survive_after > gain.survive;
     is_gain.then_some(gain)
+}
+
+fn is_complete(extent: &Extent) -> bool {
+    let ExtentBody::Blocks { blocks, .. } = &extent.body else {
+        return true;
+    };
+    blocks.iter().all(|block| block.place().is_some())
 }
 
 impl Display for ConversionGain {

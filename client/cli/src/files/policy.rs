@@ -240,12 +240,12 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
             policy.validate().map_err(invalid)?;
             let dir = context.resolve_directory(&path, "set a policy of").await?;
             let policy = fit_policy(client, policy, run_mode(yes)).await?;
-            let is_shared = matches!(policy, Policy::Redundancy(RedundancyPolicy::Listed { .. }));
+            let is_fitted = matches!(policy, Policy::Redundancy(_));
             let set = client.set_policy(dir.inode, policy).await;
             set.with_path("set a policy of", &path)?;
-            if is_shared && let Ok(policies) = client.policies(dir.inode).await {
+            if is_fitted && let Ok(policies) = client.policies(dir.inode).await {
                 let words = policies.describe_redundancy();
-                eprintln!("eggscli: several blocks of an extent will share a host, so {words}");
+                eprintln!("eggscli: on the hosts of this cluster, new {words}");
             }
             wait_for_clients().await
         }

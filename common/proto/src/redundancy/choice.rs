@@ -210,7 +210,7 @@ pub(crate) fn listed_forms(schemes: &ExtentPolicy, domains: u8) -> Arc<[FormRow]
                 largest: form_of(schemes.rows.last().unwrap_or(row)),
                 is_listed: true,
             },
-            interim: None,
+            interim: interim_scheme(form_of(row)),
         };
         FormRow {
             extent_bytes_max: row.extent_bytes_max,
@@ -358,11 +358,20 @@ impl PolicySet {
     /// Chooses the forms of extents for a cluster that permits
     /// [`SHARED_DOMAINS`](crate::SHARED_DOMAINS).
     pub(crate) fn choose_forms(&mut self, topology: &Topology) {
-        let Some(redundancy) = &self.redundancy else {
-            self.forms = listed_forms(&self.extent, u8::MAX).to_vec();
-            return;
+        self.forms = match &self.redundancy {
+            Some(redundancy) => redundancy.forms(topology).to_vec(),
+            None => listed_forms(&self.extent, u8::MAX).to_vec(),
         };
-        self.forms = redundancy.forms(topology).to_vec();
+        // Unless an operator has asked for a class, a cluster may do without it.
+        let lacks = |class| topology.of_class(class).domains() == 0;
+        let is_default = self.class == Self::default().class;
+        for row in self.forms.iter_mut().filter(|_| is_default) {
+            match (lacks(StorageClass::Hdd), lacks(StorageClass::Flash)) {
+                (true, false) => row.hdd = row.flash,
+                (false, true) => row.flash = row.hdd,
+                (true, true) | (false, false) => {}
+            }
+        }
         let rows = self.forms.iter().map(|row| ExtentRow {
             extent_bytes_max: row.extent_bytes_max,
             scheme: self.plan_extent(row.extent_bytes_max).scheme,

@@ -33,6 +33,14 @@ impl Losses {
     pub const fn failures(self) -> u8 {
         self.domains.saturating_add(self.disks)
     }
+
+    /// Returns true if these disks are at most this loss.
+    pub fn covers<'a>(self, lost: impl IntoIterator<Item = &'a DiskInfo>) -> bool {
+        let lost = StoredBlocks::on_disks(1, lost);
+        let mut disks = Vec::from_iter(lost.domains.iter().map(Vec::len));
+        disks.sort_unstable_by(|a, b| b.cmp(a));
+        disks.iter().skip(self.domains.into()).sum::<usize>() <= self.disks.into()
+    }
 }
 
 /// Words for people, who call a failure domain a host: `1 host and 1 more disk`.
@@ -171,6 +179,15 @@ mod tests {
             let tried = around.map(|(a, b)| survives_each_loss(needed, &blocks, Losses::new(a, b)));
             prop_assert_eq!(tried, [true, false, false]);
         }
+    }
+
+    #[test]
+    fn a_loss_covers_whole_domains_and_single_disks() {
+        let map = super::super::testing::equal_hosts(3, 4);
+        let covers =
+            |lost: &[usize]| Losses::new(1, 1).covers(lost.iter().map(|at| &map.disks[*at]));
+        assert!(covers(&[0, 4, 5, 6, 7]) && covers(&[0, 8]));
+        assert!(!covers(&[0, 1, 4, 5]) && !covers(&[0, 4, 8]));
     }
 
     #[test]

@@ -57,8 +57,12 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             None => findings.push(missing_class(*class, root)),
         }
     }
-    if !findings.iter().any(|it| it.code == BELOW_SCHEME) {
-        findings.extend(check_root_form(view));
+    // This one names the real scheme, so it takes the place of those that are no worse.
+    if let Some(of_root) = check_root_form(view) {
+        findings.retain(|it| it.code != BELOW_SCHEME || it.severity > of_root.severity);
+        if !findings.iter().any(|it| it.code == BELOW_SCHEME) {
+            findings.push(of_root);
+        }
     }
     let remedy = || {
         resume_or(

@@ -90,7 +90,13 @@ fn check_unreadable(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     for info in &silent {
         domains.entry(info.class).or_default().insert(info.domain);
     }
-    domains.retain(|class, domains| domains.len() > parity_min(&view.demands, *class));
+    // The schemes in use count only whole domains, but files may also survive single disks.
+    let promise = view.data.root_policies.promise();
+    domains.retain(|class, domains| {
+        let spared = parity_min(&view.demands, *class);
+        let of_class = silent.iter().copied().filter(|info| info.class == *class);
+        domains.len() > spared && !(spared == promise.domains.into() && promise.covers(of_class))
+    });
     let lost: Vec<&DiskInfo> = silent
         .into_iter()
         .filter(|info| domains.contains_key(&info.class))
