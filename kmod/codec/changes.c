@@ -145,8 +145,8 @@ void eggs_put_add_extent(struct eggs_writer *w, const struct eggs_transient *tra
 {
 	struct wire_new_extent new = {
 		.size = extent->size,
-		.class.kind = extent->on_flash ? wire_storage_class_is_flash :
-						 wire_storage_class_is_hdd,
+		.placement.kind = extent->on_flash ? wire_placement_is_flash :
+						     wire_placement_is_hdd,
 		.layout.scheme = { .data = extent->data, .parity = extent->parity },
 		.layout.stripes = extent->stripes,
 		.layout.cell_bytes = extent->cell_bytes,
