@@ -23,6 +23,15 @@ struct eggsfs_policy {
 
 #define EGGSFS_POLICIES_MAX 32
 
+/* What a shard has said about the forms under the extent policy of a directory. */
+struct eggsfs_told_forms {
+	u64 dir;
+	unsigned long taken; /* in jiffies */
+	struct eggs_forms forms;
+};
+
+#define EGGSFS_FORMS_MAX 8
+
 /* What a shard has said about the quotas of a directory. */
 struct eggsfs_told_quotas {
 	u64 dir;
@@ -36,9 +45,11 @@ struct eggsfs {
 	struct workqueue_struct *later; /* for what nobody waits for */
 	struct workqueue_struct *errands; /* that wait for shards, and for no lock */
 	atomic_long_t gathered; /* pages that were written and not stored yet */
-	spinlock_t policy_lock; /* guards the two below */
+	spinlock_t policy_lock; /* guards the four below */
 	struct eggsfs_policy policies[EGGSFS_POLICIES_MAX];
 	unsigned int next_policy;
+	struct eggsfs_told_forms forms[EGGSFS_FORMS_MAX];
+	unsigned int next_forms;
 	struct mutex quota_lock; /* guards the two below, see write/quotas.c */
 	struct list_head quotas;
 	struct eggsfs_told_quotas last_quotas;

@@ -100,6 +100,7 @@ static int read_disks(struct eggs_list disks, struct eggs_map *map)
 			return -EPROTO;
 		map->disks[i].disk_id = info.disk_id;
 		map->disks[i].node = info.node;
+		map->disks[i].domain = info.domain;
 		map->disks[i].takes_reads = info.state.kind == wire_disk_state_is_active ||
 					       info.state.kind == wire_disk_state_is_no_write;
 		map->capacity_bytes += info.capacity_bytes;
@@ -144,12 +145,12 @@ static noinline_for_stack struct eggs_map *read_map(struct eggs_cluster *cluster
 		err = read_disks(told.disks, map);
 	if (!err)
 		err = read_groups(told.groups, map);
-	if (!err)
-		map->has_quotas = told.quotas.count;
 	if (err) {
 		eggs_map_put(map);
 		return ERR_PTR(err);
 	}
+	map->has_quotas = told.quotas.count;
+	map->shares_domains = told.level >= EGGS_SHARED_DOMAINS_LEVEL;
 	return map;
 }
 
@@ -291,21 +292,46 @@ static bool is_suspected(struct eggs_cluster *cluster, u64 disk_id)
 	return found;
 }
 
-void eggs_suspects(struct eggs_cluster *cluster, struct eggs_disks *disks)
+void eggs_add_disk(struct eggs_disks *disks, u64 disk_id)
 {
-	int i;
-
-	BUILD_BUG_ON(EGGS_SUSPECTS_MAX > EGGS_EXCLUDE_MAX);
-	disks->count = 0;
-	spin_lock(&cluster->lock);
-	for (i = 0; i < EGGS_SUSPECTS_MAX; i++)
-		if (cluster->suspects[i].disk_id &&
-		    time_before(jiffies, cluster->suspects[i].until))
-			disks->disks[disks->count++] = cluster->suspects[i].disk_id;
-	spin_unlock(&cluster->lock);
+	for (u32 i = 0; i < disks->count; i++)
+		if (disks->disks[i] == disk_id)
+			return;
+	if (disks->count < EGGS_EXCLUDE_MAX)
+		disks->disks[disks->count++] = disk_id;
 }
 
-void eggs_suspect_disk(struct eggs_cluster *cluster, u64 disk_id)
+void eggs_add_disks_of(struct eggs_disks *disks, const struct eggs_map *map, u64 node)
+{
+	for (u32 i = 0; i < map->disk_count; i++)
+		if (map->disks[i].node == node)
+			eggs_add_disk(disks, map->disks[i].disk_id);
+}
+
+void eggs_suspects(struct eggs_cluster *cluster, struct eggs_disks *disks)
+{
+	struct eggs_map *map = eggs_map_get(cluster);
+	u64 nodes[EGGS_SUSPECTS_MAX];
+	unsigned int i, node_count = 0;
+
+	disks->count = 0;
+	spin_lock(&cluster->lock);
+	for (i = 0; i < EGGS_SUSPECTS_MAX; i++) {
+		const struct eggs_suspect *suspect = &cluster->suspects[i];
+
+		if (!suspect->disk_id || !time_before(jiffies, suspect->until))
+			continue;
+		eggs_add_disk(disks, suspect->disk_id);
+		if (suspect->node)
+			nodes[node_count++] = suspect->node;
+	}
+	spin_unlock(&cluster->lock);
+	for (i = 0; i < node_count; i++)
+		eggs_add_disks_of(disks, map, nodes[i]);
+	eggs_map_put(map);
+}
+
+static void add_suspect(struct eggs_cluster *cluster, struct eggs_suspect new)
 {
 	struct eggs_suspect *suspect;
 	int i;
@@ -313,35 +339,53 @@ void eggs_suspect_disk(struct eggs_cluster *cluster, u64 disk_id)
 	spin_lock(&cluster->lock);
 	suspect = &cluster->suspects[cluster->next_suspect];
 	for (i = 0; i < EGGS_SUSPECTS_MAX; i++)
-		if (cluster->suspects[i].disk_id == disk_id)
+		if (cluster->suspects[i].node == new.node &&
+		    (new.node || cluster->suspects[i].disk_id == new.disk_id))
 			suspect = &cluster->suspects[i];
 	if (suspect == &cluster->suspects[cluster->next_suspect])
 		cluster->next_suspect = (cluster->next_suspect + 1) % EGGS_SUSPECTS_MAX;
-	suspect->disk_id = disk_id;
+	*suspect = new;
 	suspect->until = jiffies + msecs_to_jiffies(SUSPICION_MS);
 	spin_unlock(&cluster->lock);
+}
+
+void eggs_suspect_disk(struct eggs_cluster *cluster, u64 disk_id)
+{
+	add_suspect(cluster, (struct eggs_suspect){ .disk_id = disk_id });
+}
+
+void eggs_suspect_process(struct eggs_cluster *cluster, const struct eggs_map_disk *disk)
+{
+	add_suspect(cluster, (struct eggs_suspect){ .disk_id = disk->disk_id, .node = disk->node });
+}
+
+const struct eggs_map_disk *eggs_map_disk(const struct eggs_map *map, u64 disk_id)
+{
+	u32 low = 0, high = map->disk_count;
+
+	while (low < high) {
+		u32 middle = low + (high - low) / 2;
+
+		if (map->disks[middle].disk_id == disk_id)
+			return &map->disks[middle];
+		if (map->disks[middle].disk_id < disk_id)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return NULL;
 }
 
 const struct eggs_map_node *eggs_find_disk(struct eggs_cluster *cluster,
 					      const struct eggs_map *map, u64 disk_id,
 					      bool *is_good)
 {
-	u32 low = 0, high = map->disk_count;
+	const struct eggs_map_disk *disk = eggs_map_disk(map, disk_id);
 
-	while (low < high) {
-		u32 middle = low + (high - low) / 2;
-		const struct eggs_map_disk *found = &map->disks[middle];
-
-		if (found->disk_id < disk_id) {
-			low = middle + 1;
-		} else if (found->disk_id > disk_id) {
-			high = middle;
-		} else {
-			*is_good = found->takes_reads && !is_suspected(cluster, disk_id);
-			return eggs_find_node(map, found->node);
-		}
-	}
-	return NULL;
+	if (!disk)
+		return NULL;
+	*is_good = disk->takes_reads && !is_suspected(cluster, disk_id);
+	return eggs_find_node(map, disk->node);
 }
 
 int eggs_cluster_init(struct eggs_cluster *cluster, struct net *net, unsigned int helper)

@@ -21,6 +21,7 @@ struct eggs_map_node {
 struct eggs_map_disk {
 	u64 disk_id;
 	u64 node;
+	u32 domain;
 	bool takes_reads;
 };
 
@@ -30,6 +31,7 @@ struct eggs_map {
 	u32 node_count;
 	u32 disk_count;
 	u32 group_count;
+	bool shares_domains; /* the feature level lets blocks of an extent share a failure domain */
 	bool has_quotas; /* an identity learns only those of its roots */
 	u64 capacity_bytes;
 	u64 available_bytes;
@@ -41,6 +43,7 @@ struct eggs_map {
 /* A disk that did not answer in time is asked last for a while. */
 struct eggs_suspect {
 	u64 disk_id;
+	u64 node; /* its process, if writers avoid all disks of that; else 0 */
 	unsigned long until;
 };
 
@@ -89,11 +92,18 @@ void eggs_map_refresh_later(struct eggs_cluster *cluster);
 /* Questions that wait for a shard fail within seconds. */
 void eggs_abort(struct eggs_cluster *cluster);
 
+const struct eggs_map_disk *eggs_map_disk(const struct eggs_map *map, u64 disk_id);
 /* The process of a disk or NULL, and whether it should be asked first. */
 const struct eggs_map_node *eggs_find_disk(struct eggs_cluster *cluster,
 					      const struct eggs_map *map, u64 disk_id,
 					      bool *is_good);
 void eggs_suspect_disk(struct eggs_cluster *cluster, u64 disk_id);
+/* The same, and writers also avoid the other disks of its process. */
+void eggs_suspect_process(struct eggs_cluster *cluster, const struct eggs_map_disk *disk);
+/* Adds a disk to a list, unless it is there or the list is full. */
+void eggs_add_disk(struct eggs_disks *disks, u64 disk_id);
+/* The same for all disks of a process. */
+void eggs_add_disks_of(struct eggs_disks *disks, const struct eggs_map *map, u64 node);
 /* All that are suspected. */
 void eggs_suspects(struct eggs_cluster *cluster, struct eggs_disks *disks);
 

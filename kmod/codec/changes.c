@@ -140,29 +140,43 @@ void eggs_put_add_hole(struct eggs_writer *w, const struct eggs_transient *trans
 	EGGS_PUT(w, shard_change, add_hole, TRANSIENT(transient), .offset = offset, .size = size);
 }
 
-void eggs_put_add_extent(struct eggs_writer *w, const struct eggs_transient *transient,
-			 const struct eggs_new_extent *extent, const struct eggs_disks *exclude)
+static struct wire_new_extent new_extent(const struct eggs_new_extent *extent,
+					 const struct eggs_disks *exclude)
 {
-	struct wire_new_extent new = {
+	return (struct wire_new_extent){
 		.size = extent->size,
-		.placement.kind = extent->on_flash ? wire_placement_is_flash :
-						     wire_placement_is_hdd,
+		.placement = extent->placement,
 		.layout.scheme = { .data = extent->data, .parity = extent->parity },
 		.layout.stripes = extent->stripes,
 		.layout.cell_bytes = extent->cell_bytes,
 		.checksums = { extent->sums, extent->data + extent->parity },
 		.exclude = { exclude->disks, exclude->count },
 	};
-
-	EGGS_PUT(w, shard_change, add_extent, TRANSIENT(transient), .offset = extent->offset,
-		 .extent = new);
 }
 
-void eggs_put_replace_block(struct eggs_writer *w, const struct eggs_transient *transient,
-			    u64 offset, u8 index, const struct eggs_disks *exclude)
+void eggs_put_add_extent(struct eggs_writer *w, const struct eggs_transient *transient,
+			 const struct eggs_new_extent *extent, const struct eggs_disks *exclude)
 {
+	EGGS_PUT(w, shard_change, add_extent, TRANSIENT(transient), .offset = extent->offset,
+		 .extent = new_extent(extent, exclude));
+}
+
+void eggs_put_restart_extent(struct eggs_writer *w, const struct eggs_transient *transient,
+			     const struct eggs_new_extent *extent, const struct eggs_disks *exclude)
+{
+	EGGS_PUT(w, shard_change, restart_extent, TRANSIENT(transient), .offset = extent->offset,
+		 .extent = new_extent(extent, exclude));
+}
+
+void eggs_put_replace_blocks(struct eggs_writer *w, const struct eggs_transient *transient,
+			     u64 offset, u8 first, u8 count, const struct eggs_disks *exclude)
+{
+	u8 indexes[EGGS_CELLS_MAX];
+
+	for (u8 i = 0; i < count; i++)
+		indexes[i] = first + i;
 	EGGS_PUT(w, shard_change, replace_blocks, TRANSIENT(transient), .offset = offset,
-		 .indexes = { &index, 1 }, .exclude = { exclude->disks, exclude->count });
+		 .indexes = { indexes, count }, .exclude = { exclude->disks, exclude->count });
 }
 
 void eggs_put_certify(struct eggs_writer *w, const struct eggs_transient *transient, u64 offset,
@@ -305,12 +319,33 @@ void eggs_put_directory(struct eggs_writer *w, u64 dir)
 	EGGS_PUT(w, shard_query, directory, .dir = dir);
 }
 
-void eggs_put_write(struct eggs_writer *w, const struct eggs_placed *placed)
+void eggs_put_forms(struct eggs_writer *w, u64 dir)
 {
-	EGGS_PUT(w, block_request, write, .facts.disk_id = placed->disk_id,
-		 .facts.block = placed->block, .facts.size = placed->size,
-		 .facts.checksum = placed->sum, .expiry = placed->expiry,
-		 .capability = placed->capability);
+	EGGS_PUT(w, shard_query, forms, .dir = dir);
+}
+
+void eggs_put_write(struct eggs_writer *w, const struct eggs_placed *placed, u8 count)
+{
+	struct wire_write_order orders[EGGS_DATA_BLOCKS_MAX];
+	struct wire_block_request request;
+
+	for (u8 i = 0; i < count; i++)
+		orders[i] = (struct wire_write_order){ .facts.disk_id = placed[i].disk_id,
+						       .facts.block = placed[i].block,
+						       .facts.size = placed[i].size,
+						       .facts.checksum = placed[i].sum,
+						       .expiry = placed[i].expiry,
+						       .capability = placed[i].capability };
+	if (count == 1) {
+		request.kind = wire_block_request_is_write;
+		request.write.facts = orders[0].facts;
+		request.write.expiry = orders[0].expiry;
+		request.write.capability = orders[0].capability;
+	} else {
+		request.kind = wire_block_request_is_write_many;
+		request.write_many.orders = (struct wire_list_write_order){ orders, count };
+	}
+	wire_put_block_request(w, &request);
 }
 
 int eggs_get_done_reply(struct eggs_reader *r)
@@ -376,6 +411,17 @@ void eggs_get_placed(struct eggs_reader *r, struct eggs_placed *placed)
 	memcpy(placed->capability, told.capability, EGGS_TAG_BYTES);
 }
 
+static bool is_scheme(struct wire_scheme scheme)
+{
+	return scheme.data >= 1 && scheme.data <= EGGS_DATA_BLOCKS_MAX &&
+	       scheme.parity <= EGGS_PARITY_BLOCKS_MAX;
+}
+
+static bool is_extent_size(u64 bytes)
+{
+	return bytes > 0 && bytes <= EGGS_EXTENT_BYTES_MAX;
+}
+
 static bool take_extent_policy(struct eggs_list rows, struct eggs_policies *p)
 {
 	struct wire_extent_row row;
@@ -384,9 +430,7 @@ static bool take_extent_policy(struct eggs_list rows, struct eggs_policies *p)
 		return false;
 	for (u32 i = 0; i < rows.count; i++) {
 		wire_get_extent_row(&rows.items, &row);
-		if (row.extent_bytes_max == 0 || row.extent_bytes_max > EGGS_EXTENT_BYTES_MAX ||
-		    row.scheme.data < 1 || row.scheme.data > EGGS_DATA_BLOCKS_MAX ||
-		    row.scheme.parity > EGGS_PARITY_BLOCKS_MAX)
+		if (!is_extent_size(row.extent_bytes_max) || !is_scheme(row.scheme))
 			return false;
 		p->rows[i].bytes_max = row.extent_bytes_max;
 		p->rows[i].data = row.scheme.data;
@@ -438,6 +482,41 @@ int eggs_get_directory_reply(struct eggs_reader *r, u64 *parent, struct eggs_pol
 		if (!take_policy(&policy, policies))
 			return -EPROTO;
 	}
+	return 0;
+}
+
+/* The module only hands the rest of the rule back to a shard, which checks it. */
+static bool take_form(const struct wire_planned_form *told, struct eggs_form *form)
+{
+	const struct wire_spread *spread = &told->rule.spread;
+
+	form->placement.kind = wire_placement_is_ruled;
+	form->placement.ruled = told->rule;
+	form->scheme = told->scheme;
+	form->interim = told->interim;
+	return is_scheme(told->scheme) &&
+	       (!told->interim.is_some || is_scheme(told->interim.value)) &&
+	       (spread->kind != wire_spread_is_per_domain || spread->per_domain > 0);
+}
+
+int eggs_get_forms_reply(struct eggs_reader *r, struct eggs_forms *forms)
+{
+	struct wire_shard_reply reply;
+	struct wire_form_row row;
+
+	if (!EGGS_GET(r, shard_reply, forms, &reply) || reply.forms.rows.count == 0 ||
+	    reply.forms.rows.count > EGGS_POLICY_ROWS_MAX)
+		return -EPROTO;
+	for (u32 i = 0; i < reply.forms.rows.count; i++) {
+		wire_get_form_row(&reply.forms.rows.items, &row);
+		forms->rows[i].bytes_max = row.extent_bytes_max;
+		if (!is_extent_size(row.extent_bytes_max) ||
+		    !take_form(&row.hdd, &forms->rows[i].hdd) ||
+		    !take_form(&row.flash, &forms->rows[i].flash))
+			return -EPROTO;
+	}
+	forms->row_count = reply.forms.rows.count;
+	forms->space = reply.forms.space;
 	return 0;
 }
 
@@ -495,24 +574,48 @@ int eggs_get_made_reply(struct eggs_reader *r, u64 *dir)
 	return 0;
 }
 
-int eggs_get_written(struct eggs_reader *r, u8 *proof)
+static int get_write_refusal(struct eggs_reader *r)
+{
+	switch (eggs_get_int(r, 32)) {
+	case wire_block_refusal_is_no_space:
+		return -ENOSPC;
+	case wire_block_refusal_is_overloaded:
+		return -EBUSY;
+	case wire_block_refusal_is_expired:
+		return -EKEYEXPIRED;
+	default:
+		return -EIO;
+	}
+}
+
+/* By hand, because the first refusal ends the work, and may be one of a newer server. */
+static int get_written_many(struct eggs_reader *r, u8 (*proofs)[EGGS_TAG_BYTES], u8 count)
+{
+	if (eggs_get_int(r, 32) != wire_block_reply_is_written_many || eggs_get_count(r) != count)
+		return -EPROTO;
+	for (u8 i = 0; i < count; i++) {
+		const u8 *proof;
+
+		if (eggs_get_bool(r))
+			return get_write_refusal(r);
+		proof = eggs_get_fixed(r, EGGS_TAG_BYTES);
+		if (r->bad)
+			return -EPROTO;
+		memcpy(proofs[i], proof, EGGS_TAG_BYTES);
+	}
+	return eggs_reader_done(r) ? 0 : -EPROTO;
+}
+
+int eggs_get_written(struct eggs_reader *r, u8 (*proofs)[EGGS_TAG_BYTES], u8 count)
 {
 	struct wire_block_reply reply;
 
-	if (eggs_get_bool(r)) { /* refused */
-		switch (eggs_get_int(r, 32)) {
-		case wire_block_refusal_is_no_space:
-			return -ENOSPC;
-		case wire_block_refusal_is_overloaded:
-			return -EBUSY;
-		case wire_block_refusal_is_expired:
-			return -EKEYEXPIRED;
-		default:
-			return -EIO;
-		}
-	}
+	if (eggs_get_bool(r))
+		return get_write_refusal(r);
+	if (count > 1)
+		return get_written_many(r, proofs, count);
 	if (!EGGS_GET(r, block_reply, written, &reply))
 		return -EPROTO;
-	memcpy(proof, reply.written.proof, EGGS_TAG_BYTES);
+	memcpy(proofs[0], reply.written.proof, EGGS_TAG_BYTES);
 	return 0;
 }

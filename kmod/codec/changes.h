@@ -9,10 +9,13 @@
 #include "codec/messages.h"
 
 #define EGGS_TAG_BYTES 16
-#define EGGS_EXCLUDE_MAX 64
 #define EGGS_POLICY_ROWS_MAX 16
 /* Room for a change without its variable parts: content, values, lists. */
 #define EGGS_CHANGE_BYTES 2048
+
+/* Room for a list of disks, and for a request that writes all data blocks of an extent. */
+#define EGGS_DISKS_BYTES (EGGS_EXCLUDE_MAX * 10)
+#define EGGS_WRITE_BYTES (8 + EGGS_DATA_BLOCKS_MAX * (4 * 10 + 10 + EGGS_TAG_BYTES))
 
 /* What to do if a name is taken. */
 enum eggs_replace {
@@ -72,7 +75,7 @@ struct eggs_transient {
 struct eggs_new_extent {
 	u64 offset;
 	u64 size;
-	bool on_flash;
+	struct wire_placement placement;
 	u8 data;
 	u8 parity;
 	u32 stripes;
@@ -162,9 +165,28 @@ struct eggs_charge {
 	u64 files; /* and directories */
 };
 
+/* How to store an extent. */
+struct eggs_form {
+	struct wire_placement placement;
+	struct wire_scheme scheme;
+	struct wire_option_scheme interim; /* the scheme while too many disks are away */
+};
+
+/* The forms of a policy, in ascending order of size. */
+struct eggs_forms {
+	u8 row_count; /* at least 1 */
+	struct eggs_form_row {
+		u64 bytes_max;
+		struct eggs_form hdd;
+		struct eggs_form flash;
+	} rows[EGGS_POLICY_ROWS_MAX];
+	struct wire_usable_space space;
+};
+
 /* What one directory says about files below it. */
 struct eggs_policies {
 	u8 row_count; /* 0 if it says nothing about extents */
+	/* These schemes have one block in each failure domain, whatever the policy permits. */
 	struct {
 		u64 bytes_max;
 		u8 data;
@@ -216,8 +238,13 @@ void eggs_put_add_hole(struct eggs_writer *w, const struct eggs_transient *trans
 		       u64 size);
 void eggs_put_add_extent(struct eggs_writer *w, const struct eggs_transient *transient,
 			 const struct eggs_new_extent *extent, const struct eggs_disks *exclude);
-void eggs_put_replace_block(struct eggs_writer *w, const struct eggs_transient *transient,
-			    u64 offset, u8 index, const struct eggs_disks *exclude);
+/* Gives an extent that is not certified yet another encoding. */
+void eggs_put_restart_extent(struct eggs_writer *w, const struct eggs_transient *transient,
+			     const struct eggs_new_extent *extent,
+			     const struct eggs_disks *exclude);
+/* Replaces @count blocks, from index @first on. */
+void eggs_put_replace_blocks(struct eggs_writer *w, const struct eggs_transient *transient,
+			     u64 offset, u8 first, u8 count, const struct eggs_disks *exclude);
 void eggs_put_certify(struct eggs_writer *w, const struct eggs_transient *transient, u64 offset,
 		      const struct eggs_proofs *proofs);
 void eggs_put_publish(struct eggs_writer *w, const struct eggs_publication *publication);
@@ -238,10 +265,13 @@ void eggs_put_test_lock(struct eggs_writer *w, u64 file, u64 client,
 			const struct wire_lock_range *wanted);
 /* A question: what only directories have. */
 void eggs_put_directory(struct eggs_writer *w, u64 dir);
+/* A question: the forms of extents under the policy that is set on this directory itself. */
+void eggs_put_forms(struct eggs_writer *w, u64 dir);
 /* A whole request to a shard, with its head. */
 void eggs_put_quotas_call(struct eggs_writer *w, u64 dir);
 
-void eggs_put_write(struct eggs_writer *w, const struct eggs_placed *placed);
+/* Writes 1 to EGGS_DATA_BLOCKS_MAX blocks of one disk. */
+void eggs_put_write(struct eggs_writer *w, const struct eggs_placed *placed, u8 count);
 
 int eggs_get_done_reply(struct eggs_reader *r);
 int eggs_get_published_reply(struct eggs_reader *r, enum eggs_inode_kind kind, u64 *inode);
@@ -250,6 +280,7 @@ int eggs_get_reserved_reply(struct eggs_reader *r, struct eggs_transient *transi
 int eggs_get_placed_reply(struct eggs_reader *r, u32 *count);
 void eggs_get_placed(struct eggs_reader *r, struct eggs_placed *placed);
 int eggs_get_directory_reply(struct eggs_reader *r, u64 *parent, struct eggs_policies *policies);
+int eggs_get_forms_reply(struct eggs_reader *r, struct eggs_forms *forms);
 /* @away is a draft that the coordinator has to set aside, or 0. */
 int eggs_get_committed_reply(struct eggs_reader *r, struct wire_attributes *attributes, u64 *away);
 /* -EAGAIN if there is a conflict. */
@@ -258,7 +289,7 @@ int eggs_get_quotas_reply(struct eggs_reader *r, struct eggs_quotas *quotas);
 /* Of the coordinator. */
 int eggs_get_moved_reply(struct eggs_reader *r);
 int eggs_get_made_reply(struct eggs_reader *r, u64 *dir);
-/* Of a disk. -EKEYEXPIRED if the capability has expired. */
-int eggs_get_written(struct eggs_reader *r, u8 *proof);
+/* Of a disk. Fails if it has refused any of the blocks; -EKEYEXPIRED for an old capability. */
+int eggs_get_written(struct eggs_reader *r, u8 (*proofs)[EGGS_TAG_BYTES], u8 count);
 
 #endif

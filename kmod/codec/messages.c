@@ -77,16 +77,16 @@ void eggs_put_listxattrs(struct eggs_writer *w, u64 inode)
 	EGGS_PUT(w, shard_query, list_xattrs, .inode = inode);
 }
 
-void eggs_put_read(struct eggs_writer *w, u64 disk_id, u64 block, u32 page, u32 pages)
+void eggs_put_read(struct eggs_writer *w, u64 disk_id, const struct wire_block_range *ranges,
+		   u32 count)
 {
-	EGGS_PUT(w, block_request, read, .disk_id = disk_id, .block = block, .page = page,
-		 .pages = pages);
-}
-
-void eggs_put_read_known(struct eggs_writer *w, const struct eggs_block *block, u32 page, u32 pages)
-{
-	EGGS_PUT(w, block_request, read, .disk_id = block->disk_id, .block = block->block,
-		 .checksum = { true, block->checksum }, .page = page, .pages = pages);
+	if (count == 1)
+		EGGS_PUT(w, block_request, read, .disk_id = disk_id, .block = ranges->block,
+			 .page = ranges->page, .pages = ranges->pages,
+			 .checksum = ranges->checksum);
+	else
+		EGGS_PUT(w, block_request, read_many, .disk_id = disk_id,
+			 .ranges = { ranges, count });
 }
 
 void eggs_put_report(struct eggs_writer *w, const struct eggs_block *block, u64 file, u64 offset)
@@ -142,12 +142,28 @@ int eggs_enter_list(struct eggs_reader *r, const struct eggs_list *list, u32 mos
 	return 0;
 }
 
-/* Disks answer with refusals of their own. To a reader all of them mean: not from here. */
+static int get_read_refusal(struct eggs_reader *r)
+{
+	switch (eggs_get_int(r, 32)) {
+	case wire_block_refusal_is_disk_failed:
+	case wire_block_refusal_is_was_erased:
+	case wire_block_refusal_is_bad_range:
+	case wire_block_refusal_is_damaged:
+	case wire_block_refusal_is_unreadable:
+	case wire_block_refusal_is_not_found:
+		return -ENODATA;
+	default:
+		return -EIO;
+	}
+}
+
 int eggs_get_pages(struct eggs_reader *r, u32 pages)
 {
 	struct wire_block_reply reply;
 
-	if (eggs_get_bool(r) || !EGGS_GET(r, block_reply, pages, &reply))
+	if (eggs_get_bool(r))
+		return get_read_refusal(r);
+	if (!EGGS_GET(r, block_reply, pages, &reply))
 		return -EIO;
 	*r = reply.pages.checksums.items;
 	return reply.pages.checksums.count == pages ? 0 : -EPROTO;

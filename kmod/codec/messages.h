@@ -134,15 +134,18 @@ void eggs_put_listxattrs(struct eggs_writer *w, u64 inode);
 /* What precedes a change, or without @id a query. @place may be NULL. */
 void eggs_put_shard_head(struct eggs_writer *w, u8 shard, const struct wire_request_id *id,
 			 const struct wire_file_place *place);
-void eggs_put_read(struct eggs_writer *w, u64 disk_id, u64 block, u32 page, u32 pages);
-/* An identity proves with the checksum that a shard has shown it the block. */
-void eggs_put_read_known(struct eggs_writer *w, const struct eggs_block *block, u32 page, u32 pages);
+/* Reads pages of 1 to EGGS_DATA_BLOCKS_MAX blocks of one disk. */
+void eggs_put_read(struct eggs_writer *w, u64 disk_id, const struct wire_block_range *ranges,
+		   u32 count);
 /* @offset is the first byte of the extent that has the damaged block. */
 void eggs_put_report(struct eggs_writer *w, const struct eggs_block *block, u64 file, u64 offset);
 
 /* Reads up to the answer proper. 0, or a negative errno. */
 int eggs_get_result(struct eggs_reader *r, struct eggs_outcome *outcome);
-/* Reads up to the sums of @pages pages, which eggs_get_int gives one by one. */
+/*
+ * Reads up to the sums of @pages pages, which eggs_get_int gives one by one. -ENODATA if the disk
+ * has refused because of a block.
+ */
 int eggs_get_pages(struct eggs_reader *r, u32 pages);
 
 /* Turns @r into a reader of the items of @list, which may have @most items. */

@@ -245,7 +245,7 @@ static u32 answer_bytes_max(const struct eggs_call *call)
 	case EGGS_KIND_REGISTRY:
 		return EGGS_BODY_BYTES_MAX; /* the map of the largest cluster */
 	case EGGS_KIND_BLOCK:
-		return 256 + 10 * call->page_count; /* a sum for each page */
+		return 4096 + 10 * call->page_count; /* proofs or refusals; a sum for each page */
 	default:
 		return 2 << 20;
 	}
@@ -530,6 +530,12 @@ int eggs_call_wait(struct eggs_call *call)
 		err = eggs_call_poll(call, EGGS_LOOK_MS, 0);
 	} while (err == -EINPROGRESS);
 	return err;
+}
+
+struct eggs_call *eggs_call_share(struct eggs_call *call)
+{
+	kref_get(&call->ref);
+	return call;
 }
 
 void eggs_call_end(struct eggs_call *call)

@@ -22,7 +22,7 @@
 #include "net/flow_control.h"
 #include "net/helper.h"
 
-/* Longest question: two names and some numbers. */
+/* Longest question: two names and some numbers, or a range of each data block. */
 #define EGGS_QUESTION_MAX 640
 
 struct eggs_connection;
@@ -149,6 +149,8 @@ static inline bool eggs_call_is_waiting(const struct eggs_call *call)
 	return READ_ONCE(call->transfer.is_waiting);
 }
 
+/* Gives an answered call one more owner. Each owner ends it. */
+struct eggs_call *eggs_call_share(struct eggs_call *call);
 /* Ends it, whether it is answered or not. The targets do not change afterwards. */
 void eggs_call_end(struct eggs_call *call);
 

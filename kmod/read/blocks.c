@@ -3,8 +3,8 @@
  * Reads the bytes of an extent from its blocks.
  *
  * Cells of consecutive stripes follow each other in a block, so one request for each data block
- * gives any range of bytes. What is missing, damaged or late is made from the same pages of any D
- * other blocks.
+ * gives any range of bytes. Data blocks on the same disk share a request. What is missing, damaged
+ * or late is made from the same pages of any D other blocks.
  *
  * Whole pages are received straight into the page cache. They stay locked and not up to date until
  * their sums were compared.
@@ -29,6 +29,7 @@ struct piece {
 	u32 first;
 	u32 end;
 	struct eggs_call *call; /* NULL if there is none, or if it failed */
+	u32 at; /* where they begin among the pages of the call */
 	bool is_good; /* arrived and compared */
 };
 
@@ -41,6 +42,7 @@ struct part {
 	bool saw_damage;
 	u32 faulty; /* a bit for each block whose disk has answered, but not with its pages */
 	struct piece wanted[EGGS_DATA_BLOCKS_MAX];
+	struct piece spares[EGGS_CELLS_MAX]; /* fetched to make a block, and kept for the next */
 };
 
 /*
@@ -102,15 +104,26 @@ static struct page *cache_page(const struct part *part, u8 index, u32 page)
 	return sink->pages[(pos - sink->pos) >> PAGE_SHIFT];
 }
 
-/* The same for all wanted pages of the block. NULL without memory: the pages are copied then. */
-static struct page **cache_pages(const struct part *part, u8 index)
+/*
+ * The same for the @count wanted pages of some blocks, which @blocks has a bit for. NULL without
+ * memory: the pages are copied then.
+ */
+static struct page **cache_pages(const struct part *part, unsigned long blocks, u32 count)
 {
-	const struct piece *piece = &part->wanted[index];
-	struct page **pages = kmalloc(sizeof(*pages) * (piece->end - piece->first), GFP_KERNEL);
+	struct page **pages = kmalloc(sizeof(*pages) * count, GFP_KERNEL);
+	unsigned int index, at = 0;
 
-	for (u32 page = piece->first; pages && page < piece->end; page++)
-		pages[page - piece->first] = cache_page(part, index, page);
+	if (!pages)
+		return NULL;
+	for_each_set_bit(index, &blocks, EGGS_DATA_BLOCKS_MAX)
+		for (u32 page = part->wanted[index].first; page < part->wanted[index].end; page++)
+			pages[at++] = cache_page(part, index, page);
 	return pages;
+}
+
+static struct page *received_page(const struct piece *piece, u32 page)
+{
+	return piece->call->pages[piece->at + page - piece->first].bv_page;
 }
 
 /* Puts a page of a data block where the file has it. */
@@ -132,67 +145,112 @@ static void end_piece(struct piece *piece)
 	piece->is_good = false;
 }
 
-/*
- * Begins to fetch pages of a block. Returns whether the block can be asked at all, and should be,
- * unless it is the last resort.
- */
-static bool begin(struct part *part, u8 index, struct piece *piece, bool is_last_resort)
+/* An identity proves with the checksum that a shard has shown it the block. */
+static struct wire_block_range range_of(const struct part *part, u8 index,
+					const struct piece *piece)
 {
 	const struct eggs_block *block = &part->extent->blocks[index];
-	unsigned int timeout_ms = part->tries_all ? TRY_ALL_MS : USUAL_MS;
+
+	return (struct wire_block_range){
+		.block = block->block,
+		.page = piece->first,
+		.pages = piece->end - piece->first,
+		.checksum = { part->cluster->is_restricted, block->checksum },
+	};
+}
+
+/* The process of a block. NULL if it cannot be asked, or should not be but as the last resort. */
+static const struct eggs_map_node *find_server(struct part *part, u8 index, bool is_last_resort)
+{
+	const struct eggs_block *block = &part->extent->blocks[index];
 	const struct eggs_map_node *node;
+	bool is_good;
+
+	node = eggs_find_disk(part->cluster, part->map, block->disk_id, &is_good);
+	return node && block->stored && (is_good || is_last_resort) ? node : NULL;
+}
+
+/* Asks for @count ranges of a disk. @wanted has a bit for each if they go into the page cache. */
+static noinline_for_stack struct eggs_call *
+start_read(struct part *part, const struct eggs_map_node *node, u64 disk_id,
+	   const struct wire_block_range *ranges, u32 count, unsigned long wanted)
+{
+	unsigned int timeout_ms = part->tries_all ? TRY_ALL_MS : USUAL_MS;
 	struct eggs_question question;
 	struct eggs_message message;
 	struct eggs_call *call;
-	bool is_good;
 
-	piece->call = NULL;
-	piece->is_good = false;
-	node = eggs_find_disk(part->cluster, part->map, block->disk_id, &is_good);
-	if (!block->stored || !node)
-		return false;
-	if (!is_good && !is_last_resort)
-		return false;
 	eggs_question_init(&question);
-	if (part->cluster->is_restricted)
-		eggs_put_read_known(&question.w, block, piece->first, piece->end - piece->first);
-	else
-		eggs_put_read(&question.w, block->disk_id, block->block, piece->first,
-			      piece->end - piece->first);
+	eggs_put_read(&question.w, disk_id, ranges, count);
 	message = eggs_message_of(EGGS_KIND_BLOCK, &question);
 	message.process = node->node;
-	message.pages = piece->end - piece->first;
-	if (index < part->extent->data && piece == &part->wanted[index])
-		message.targets = cache_pages(part, index);
+	for (u32 i = 0; i < count; i++)
+		message.pages += ranges[i].pages;
+	if (wanted)
+		message.targets = cache_pages(part, wanted, message.pages);
 	call = eggs_call_start(&part->cluster->transport, &node->address, &message, timeout_ms);
 	kfree(message.targets);
-	if (IS_ERR(call))
-		return false;
-	piece->call = call;
-	return true;
+	return IS_ERR(call) ? NULL : call;
+}
+
+/* Begins to fetch pages of a block. Returns false if the block is not asked. */
+static bool begin(struct part *part, u8 index, struct piece *piece, bool is_last_resort)
+{
+	const struct eggs_map_node *node = find_server(part, index, is_last_resort);
+	bool is_wanted = index < part->extent->data && piece == &part->wanted[index];
+	struct wire_block_range range = range_of(part, index, piece);
+
+	end_piece(piece);
+	if (node)
+		piece->call = start_read(part, node, part->extent->blocks[index].disk_id, &range, 1,
+					 is_wanted ? BIT(index) : 0);
+	return piece->call;
+}
+
+/* Leaves @r at the sums of all pages of an answered call. */
+static int find_sums(const struct eggs_call *call, struct eggs_reader *r)
+{
+	int err;
+
+	eggs_reader_init(r, call->answer, call->answer_len);
+	err = eggs_get_pages(r, call->page_count);
+	return err || call->has_pages ? err : -EIO;
 }
 
 static int compare_sums(const struct eggs_block *block, const struct piece *piece)
 {
-	const struct eggs_call *call = piece->call;
 	struct eggs_reader r;
 	u32 page;
-	int err;
 
-	eggs_reader_init(&r, call->answer, call->answer_len);
-	err = eggs_get_pages(&r, piece->end - piece->first);
-	if (err || !call->has_pages)
+	if (find_sums(piece->call, &r))
 		return -EIO;
+	for (page = 0; page < piece->at; page++)
+		eggs_get_int(&r, 64);
 	for (page = piece->first; page < piece->end; page++) {
 		u64 told = eggs_get_int(&r, 64);
-		void *bytes = kmap_local_page(call->pages[page - piece->first].bv_page);
+		void *bytes = kmap_local_page(received_page(piece, page));
 		u64 found = eggs_page_sum(block->block, page, bytes);
 
 		kunmap_local(bytes);
 		if (r.bad || found != told)
 			return -EBADMSG;
 	}
-	return eggs_reader_done(&r) ? 0 : -EBADMSG;
+	return 0;
+}
+
+/* Waits for an answer, and suspects a disk that gives none. */
+static int await(struct part *part, struct eggs_call *call, u64 disk_id)
+{
+	int err;
+
+	do {
+		err = eggs_call_poll(call, EGGS_LOOK_MS, part->tries_all ? 0 : USUAL_MS);
+	} while (err == -EINPROGRESS);
+	if (err && err != -EINTR && err != -ENOMEM) {
+		eggs_suspect_disk(part->cluster, disk_id);
+		atomic64_inc(&part->cluster->transport.counters.late_blocks);
+	}
+	return err;
 }
 
 /*
@@ -208,9 +266,7 @@ static int finish(struct part *part, u8 index, struct piece *piece)
 		return 0;
 	if (!piece->call)
 		return -EIO;
-	do {
-		err = eggs_call_poll(piece->call, EGGS_LOOK_MS, part->tries_all ? 0 : USUAL_MS);
-	} while (err == -EINPROGRESS);
+	err = await(part, piece->call, block->disk_id);
 	if (!err) {
 		err = compare_sums(block, piece);
 		if (err)
@@ -221,9 +277,6 @@ static int finish(struct part *part, u8 index, struct piece *piece)
 			pr_warn_ratelimited("eggsfs: block %016llx of disk %016llx is damaged\n",
 					    block->block, block->disk_id);
 		}
-	} else if (err != -EINTR && err != -ENOMEM) {
-		eggs_suspect_disk(part->cluster, block->disk_id);
-		atomic64_inc(&part->cluster->transport.counters.late_blocks);
 	}
 	if (err)
 		end_piece(piece);
@@ -233,20 +286,104 @@ static int finish(struct part *part, u8 index, struct piece *piece)
 }
 
 /*
- * Sources of a block that is made again: pieces of other blocks, or those that were fetched for
- * themselves and cover its pages.
+ * Fetches the wanted pages of several blocks of one disk with one request, and waits for it. Each
+ * piece that has arrived then has the answered call. Fails only if the reader was killed.
  */
+static noinline_for_stack int fetch_together(struct part *part, unsigned long blocks)
+{
+	const struct eggs_map_node *node = find_server(part, __ffs(blocks), false);
+	u64 disk_id = part->extent->blocks[__ffs(blocks)].disk_id;
+	struct wire_block_range ranges[EGGS_DATA_BLOCKS_MAX];
+	unsigned int index, count = 0, at = 0;
+	struct eggs_call *call;
+	struct eggs_reader r;
+	int err;
+
+	for_each_set_bit(index, &blocks, EGGS_DATA_BLOCKS_MAX)
+		ranges[count++] = range_of(part, index, &part->wanted[index]);
+	call = node ? start_read(part, node, disk_id, ranges, count, blocks) : NULL;
+	if (!call)
+		return 0;
+	err = await(part, call, disk_id) ?: find_sums(call, &r);
+	for_each_set_bit(index, &blocks, EGGS_DATA_BLOCKS_MAX) {
+		struct piece *piece = &part->wanted[index];
+
+		if (!err) {
+			piece->call = eggs_call_share(call);
+			piece->at = at;
+			at += piece->end - piece->first;
+		} else if (err == -ENODATA) {
+			/* The refusal does not name the block, and only that one is to blame. */
+			begin(part, index, piece, false);
+		}
+	}
+	eggs_call_end(call);
+	return err == -EINTR ? err : 0;
+}
+
+/* A bit for each stored data block with wanted pages on the disk of this one. */
+static unsigned long wanted_beside(const struct part *part, u8 index)
+{
+	const struct eggs_block *blocks = part->extent->blocks;
+	unsigned long found = 0;
+
+	for (u8 i = 0; i < part->extent->data; i++)
+		if (part->wanted[i].end && blocks[i].stored &&
+		    blocks[i].disk_id == blocks[index].disk_id)
+			found |= BIT(i);
+	return found;
+}
+
+/* Asks for all wanted pages. Fails only if the reader was killed. */
+static int begin_all(struct part *part)
+{
+	int err = 0;
+	u8 i;
+
+	for (i = 0; i < part->extent->data; i++)
+		if (wanted_beside(part, i) == BIT(i))
+			begin(part, i, &part->wanted[i], false);
+	for (i = 0; i < part->extent->data && !err; i++) {
+		unsigned long blocks = wanted_beside(part, i);
+
+		if (hweight_long(blocks) > 1 && __ffs(blocks) == i)
+			err = fetch_together(part, blocks);
+	}
+	return err;
+}
+
+/* Sources of a block that is made again: pieces of other blocks that cover its pages. */
 struct sources {
 	unsigned int count;
 	u8 from[EGGS_DATA_BLOCKS_MAX];
 	const struct piece *pieces[EGGS_DATA_BLOCKS_MAX];
-	struct piece own[EGGS_CELLS_MAX];
 };
 
 static void add_source(struct sources *sources, u8 index, const struct piece *piece)
 {
 	sources->from[sources->count] = index;
 	sources->pieces[sources->count++] = piece;
+}
+
+static bool covers(const struct piece *piece, const struct piece *range)
+{
+	return piece->is_good && piece->first <= range->first && piece->end >= range->end;
+}
+
+/* Takes the sources that have arrived already. */
+static void add_fetched(const struct part *part, u8 wanted, const struct piece *range,
+			struct sources *sources)
+{
+	const struct eggs_extent *extent = part->extent;
+
+	for (u8 i = 0; i < extent->data + extent->parity && sources->count < extent->data; i++) {
+		if (i == wanted)
+			continue;
+		if (i < extent->data && covers(&part->wanted[i], range))
+			add_source(sources, i, &part->wanted[i]);
+		else if (covers(&part->spares[i], range))
+			add_source(sources, i, &part->spares[i]);
+	}
 }
 
 /* Fetches the same pages of other blocks, as many at a time as are still needed. */
@@ -269,9 +406,9 @@ static int gather(struct part *part, u8 wanted, const struct piece *range, struc
 			if (tried & BIT(i))
 				continue;
 			tried |= BIT(i);
-			sources->own[i].first = range->first;
-			sources->own[i].end = range->end;
-			if (!begin(part, i, &sources->own[i], is_last_resort))
+			part->spares[i].first = range->first;
+			part->spares[i].end = range->end;
+			if (!begin(part, i, &part->spares[i], is_last_resort))
 				continue;
 			asked |= BIT(i);
 			begun++;
@@ -279,11 +416,11 @@ static int gather(struct part *part, u8 wanted, const struct piece *range, struc
 		for (i = 0; i < blocks; i++) {
 			if (!(asked & BIT(i)))
 				continue;
-			err = finish(part, i, &sources->own[i]);
+			err = finish(part, i, &part->spares[i]);
 			if (err == -EINTR)
 				return err;
 			if (!err)
-				add_source(sources, i, &sources->own[i]);
+				add_source(sources, i, &part->spares[i]);
 		}
 	} while (begun && sources->count < extent->data);
 	return sources->count == extent->data ? 0 : -EIO;
@@ -300,9 +437,7 @@ static void decode(struct part *part, u8 wanted, const struct piece *range,
 	for (page = range->first; page < range->end; page++) {
 		memset(buffer, 0, EGGS_PAGE_BYTES);
 		for (i = 0; i < sources->count; i++) {
-			const struct piece *piece = sources->pieces[i];
-			void *bytes =
-				kmap_local_page(piece->call->pages[page - piece->first].bv_page);
+			void *bytes = kmap_local_page(received_page(sources->pieces[i], page));
 
 			eggs_erasure_add(buffer, bytes, EGGS_PAGE_BYTES, factors[i]);
 			kunmap_local(bytes);
@@ -317,7 +452,7 @@ static void put_piece(struct part *part, u8 index, const struct piece *piece)
 	u32 page;
 
 	for (page = piece->first; page < piece->end; page++) {
-		struct page *received = piece->call->pages[page - piece->first].bv_page;
+		struct page *received = received_page(piece, page);
 		void *bytes;
 
 		if (received == cache_page(part, index, page))
@@ -336,7 +471,6 @@ static int rebuild(struct part *part, u8 wanted, u32 first, u32 end)
 {
 	struct piece range = { .first = first, .end = end };
 	struct sources *sources;
-	unsigned int i;
 	u8 *buffer;
 	int err;
 
@@ -346,12 +480,7 @@ static int rebuild(struct part *part, u8 wanted, u32 first, u32 end)
 		err = -ENOMEM;
 		goto out;
 	}
-	for (i = 0; i < part->extent->data; i++) {
-		const struct piece *piece = &part->wanted[i];
-
-		if (i != wanted && piece->is_good && piece->first <= first && piece->end >= end)
-			add_source(sources, i, piece);
-	}
+	add_fetched(part, wanted, &range, sources);
 	err = gather(part, wanted, &range, sources, false);
 	if (err == -EIO && part->tries_all) {
 		/* Perhaps it was only slow. */
@@ -373,9 +502,6 @@ static int rebuild(struct part *part, u8 wanted, u32 first, u32 end)
 out:
 	trace_eggsfs_rebuild(part->extent->blocks[wanted].block,
 			     part->extent->blocks[wanted].disk_id, end - first, err);
-	if (sources)
-		for (i = 0; i < EGGS_CELLS_MAX; i++)
-			end_piece(&sources->own[i]);
 	kfree(sources);
 	kfree(buffer);
 	return err;
@@ -446,7 +572,7 @@ int eggsfs_read_blocks(struct eggs_cluster *cluster, u64 file, const struct eggs
 	struct part *part = kzalloc(sizeof(*part), GFP_KERNEL);
 	u32 lost = 0;
 	u8 i;
-	int err = 0;
+	int err;
 
 	if (!part)
 		return -ENOMEM;
@@ -456,9 +582,7 @@ int eggsfs_read_blocks(struct eggs_cluster *cluster, u64 file, const struct eggs
 	part->sink = sink;
 	part->tries_all = tries_all;
 	cut(part, extent->skipped + from, extent->skipped + to);
-	for (i = 0; i < extent->data; i++)
-		if (part->wanted[i].end)
-			begin(part, i, &part->wanted[i], false);
+	err = begin_all(part);
 	for (i = 0; i < extent->data && err != -EINTR; i++) {
 		if (!part->wanted[i].end)
 			continue;
@@ -476,6 +600,8 @@ int eggsfs_read_blocks(struct eggs_cluster *cluster, u64 file, const struct eggs
 	*is_degraded = lost;
 	for (i = 0; i < extent->data; i++)
 		end_piece(&part->wanted[i]);
+	for (i = 0; i < extent->data + extent->parity; i++)
+		end_piece(&part->spares[i]);
 	for (i = 0; i < extent->data + extent->parity && err != -EINTR; i++)
 		if (part->faulty & BIT(i))
 			report_block(part, file, &extent->blocks[i]);

@@ -77,10 +77,12 @@ static void check_question(const struct eggs_writer *w, const char *name)
 
 static void questions(void)
 {
-	struct eggs_block block = { .disk_id = 9, .block = 10, .checksum = 11 };
+	struct wire_block_range ranges[] = { { .block = 10, .page = 1, .pages = 2 },
+					     { 10, 1, 2, { true, 11 } } };
 	struct eggs_cursor cursor = { .begun = true, .hash = 27, .name_len = 1, .name = "n" };
-	u8 bytes[512];
+	u8 bytes[512], expected[64];
 	struct eggs_writer w;
+	size_t len;
 
 	ASK("ShardQuery.Lookup", eggs_put_lookup(&w, DIR, "n", 1));
 	ASK("ShardQuery.Stat", eggs_put_stat(&w, FILE_INODE));
@@ -90,10 +92,19 @@ static void questions(void)
 	ASK("ShardQuery.ListXattrs", eggs_put_listxattrs(&w, FILE_INODE));
 	ASK("ShardQuery.Extents", eggs_put_extents(&w, FILE_INODE, 2, 1, 4, FILE_INODE));
 	ASK("ShardQuery.Directory", eggs_put_directory(&w, DIR));
+	ASK("ShardQuery.Forms", eggs_put_forms(&w, DIR));
 	eggs_writer_init(&w, bytes, sizeof(bytes));
-	eggs_put_read(&w, 9, 10, 1, 2);
+	eggs_put_read(&w, 9, ranges, 1);
 	check(w.len == 6 && !memcmp(bytes, "\1\11\12\1\2\0", 6), "a read without a checksum");
-	ASK("BlockRequest.Read", eggs_put_read_known(&w, &block, 1, 2));
+	ASK("BlockRequest.Read", eggs_put_read(&w, 9, ranges + 1, 1));
+	/* The servers pin one with the first range only. */
+	eggs_writer_init(&w, bytes, sizeof(bytes));
+	eggs_put_read(&w, 9, ranges, 2);
+	len = golden("BlockRequest.ReadMany", 0, expected);
+	expected[2] = 2;
+	check(w.len == len + 5 && !memcmp(bytes, expected, len) &&
+		      !memcmp(bytes + len, "\12\1\2\1\13", 5),
+	      "BlockRequest.ReadMany");
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_map(&w);
 	check(w.len == 5 && !memcmp(bytes, "\0\0\0\0\0", 5), "RegistryRequest.GetMap");
@@ -168,9 +179,9 @@ static void changes_of_content(void)
 {
 	struct eggs_placed placed = { .index = 1, .disk_id = 9, .block = 10, .size = 4096,
 				      .sum = 11,  .expiry = 1 };
-	struct eggs_new_extent extent = { .offset = 1,	.size = 2,    .on_flash = true,
-					  .data = 1,	.parity = 1,  .stripes = 1,
-					  .cell_bytes = 4096, .sums = { 3, 3 } };
+	struct eggs_new_extent extent = { .offset = 1, .size = 2, .data = 1, .parity = 1,
+					  .placement.kind = wire_placement_is_flash,
+					  .stripes = 1, .cell_bytes = 4096, .sums = { 3, 3 } };
 	struct eggs_disks exclude = { .count = 1, .disks = { 9 } };
 	struct eggs_publication publication = { .content = new_content,
 						.replace = EGGS_REPLACE_FILES,
@@ -183,10 +194,11 @@ static void changes_of_content(void)
 
 	memset(placed.capability, 8, sizeof(placed.capability));
 	memset(proofs.tags[0], 8, sizeof(proofs.tags[0]));
-	ASK("BlockRequest.Write", eggs_put_write(&w, &placed));
+	ASK("BlockRequest.Write", eggs_put_write(&w, &placed, 1));
 	ASK("ShardChange.AddInline", eggs_put_add_inline(&w, &transient, 1, "\2", 1));
 	ASK("ShardChange.AddHole", eggs_put_add_hole(&w, &transient, 1, 2));
-	ASK("ShardChange.ReplaceBlocks", eggs_put_replace_block(&w, &transient, 1, 2, &exclude));
+	ASK("ShardChange.ReplaceBlocks",
+	    eggs_put_replace_blocks(&w, &transient, 1, 2, 1, &exclude));
 	ASK("ShardChange.CertifyExtent", eggs_put_certify(&w, &transient, 1, &proofs));
 	ASK("ShardChange.KeepAlive", eggs_put_keep_alive(&w, &transient));
 	ASK("ShardChange.Abort", eggs_put_abort(&w, &transient));
@@ -199,6 +211,70 @@ static void changes_of_content(void)
 	golden("ShardChange.AddExtent", 0, expected);
 	check(!memcmp(bytes, expected, 18) && !memcmp(bytes + 18, "\2\3\3\1\11\0", 6),
 	      "ShardChange.AddExtent");
+}
+
+static void writes_of_several_blocks(void)
+{
+	struct eggs_placed placed[EGGS_DATA_BLOCKS_MAX];
+	u8 bytes[EGGS_WRITE_BYTES], expected[128], proofs[2][EGGS_TAG_BYTES] = {};
+	size_t len = golden("BlockRequest.WriteMany", 0, expected), order = len - 2;
+	struct eggs_writer w;
+	struct eggs_reader r;
+
+	placed[0] = (struct eggs_placed){ .disk_id = 9, .block = 10, .size = 4096, .sum = 11,
+					  .expiry = 1 };
+	memset(placed[0].capability, 8, EGGS_TAG_BYTES);
+	placed[1] = placed[0];
+	/* The servers pin one with a single order. */
+	expected[1] = 2;
+	memcpy(expected + len, expected + 2, order);
+	eggs_writer_init(&w, bytes, sizeof(bytes));
+	eggs_put_write(&w, placed, 2);
+	check(w.len == len + order && !memcmp(bytes, expected, w.len), "BlockRequest.WriteMany");
+	memset(placed, 0xff, sizeof(placed));
+	eggs_writer_init(&w, bytes, sizeof(bytes));
+	eggs_put_write(&w, placed, EGGS_DATA_BLOCKS_MAX);
+	check(!w.bad, "the longest write has room");
+
+	/* They pin an answer with a proof and a refusal. */
+	bytes[0] = 0;
+	len = 1 + golden("BlockReply.WrittenMany", 0, bytes + 1);
+	eggs_reader_init(&r, bytes, len);
+	check(eggs_get_written(&r, proofs, 2) == -ENOSPC, "one refused block fails the write");
+	memset(bytes + len - 2, 0, 1);
+	memset(bytes + len - 1, 9, EGGS_TAG_BYTES);
+	len += EGGS_TAG_BYTES - 1;
+	eggs_reader_init(&r, bytes, len);
+	check(!eggs_get_written(&r, proofs, 2) && proofs[0][15] == 8 && proofs[1][15] == 9,
+	      "each block gets its proof");
+	eggs_reader_init(&r, bytes, len);
+	check(eggs_get_written(&r, proofs, 1) == -EPROTO, "too many proofs are refused");
+}
+
+static void restart_in_interim_form(void)
+{
+	struct wire_placement_rule rule = {
+		.class.kind = wire_storage_class_is_hdd,
+		.spread.kind = wire_spread_is_interim,
+		.largest = { { 1, 3 }, { wire_spread_is_per_domain, .per_domain = 1 } },
+	};
+	struct eggs_new_extent extent = { .offset = 1, .size = 1, .data = 1, .parity = 3,
+					  .placement = { wire_placement_is_ruled, .ruled = rule },
+					  .stripes = 1, .cell_bytes = 4096 };
+	struct eggs_disks exclude = {};
+	u8 bytes[EGGS_CHANGE_BYTES + EGGS_DISKS_BYTES];
+	struct eggs_writer w;
+
+	ASK("ShardChange.RestartExtent",
+	    eggs_put_restart_extent(&w, &transient, &extent, &exclude));
+	memset(&exclude, 0xff, sizeof(exclude));
+	memset(extent.sums, 0xff, sizeof(extent.sums));
+	exclude.count = EGGS_EXCLUDE_MAX;
+	extent.data = EGGS_DATA_BLOCKS_MAX;
+	extent.parity = EGGS_PARITY_BLOCKS_MAX;
+	eggs_writer_init(&w, bytes, sizeof(bytes));
+	eggs_put_restart_extent(&w, &transient, &extent, &exclude);
+	check(!w.bad, "the longest list of excluded disks has room");
 }
 
 static void commits_drafts_and_locks(void)
@@ -324,7 +400,8 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 	struct eggs_policies policies;
 	struct wire_lock_range conflict;
 	struct eggs_quotas quotas;
-	u8 tag[EGGS_TAG_BYTES];
+	struct eggs_forms forms;
+	u8 tags[2][EGGS_TAG_BYTES];
 	const u8 *text;
 	u32 text_len;
 	u64 inode;
@@ -366,9 +443,13 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 	case 16:
 		return eggs_get_made_reply(&r, &inode);
 	case 17:
-		return eggs_get_written(&r, tag);
+		return eggs_get_written(&r, tags, 1);
 	case 18:
 		return eggs_get_committed_reply(&r, &attributes, &inode);
+	case 19:
+		return eggs_get_forms_reply(&r, &forms);
+	case 20:
+		return eggs_get_written(&r, tags, 2) == -ENOSPC ? 0 : -EPROTO;
 	default:
 		return eggs_get_conflict_reply(&r, &conflict) == -EAGAIN ? 0 : -EPROTO;
 	}
@@ -394,6 +475,8 @@ static const char *const answers[] = {
 	"CdcReply.Made",
 	"BlockReply.Written",
 	"ShardReply.Committed",
+	"ShardReply.Forms",
+	"BlockReply.WrittenMany",
 	"ShardReply.LockConflict",
 };
 
@@ -420,6 +503,51 @@ static void policies_of_a_directory(void)
 		      found.rows[1].data == 2 && found.has_stripe && found.stripe_bytes == 4096 &&
 		      !found.has_inline,
 	      "policies");
+}
+
+/* Reads the pinned forms with one byte changed. */
+static int read_forms(size_t at, u8 value, struct eggs_forms *forms)
+{
+	struct eggs_reader r;
+	u8 bytes[128];
+
+	eggs_reader_init(&r, bytes, golden("ShardReply.Forms", 0, bytes));
+	bytes[at] = value;
+	return eggs_get_forms_reply(&r, forms);
+}
+
+static void forms_of_a_directory(void)
+{
+	/* Positions in the pinned answer: of the number of rows, and in the form for hard disks. */
+	enum { ROWS = 1, DATA = 5, PARITY = 6, PER_DOMAIN = 9 };
+	struct eggs_forms forms;
+	const struct eggs_form *hdd = &forms.rows[0].hdd, *flash = &forms.rows[0].flash;
+
+	check(!read_forms(PER_DOMAIN, 3, &forms) && forms.row_count == 1 &&
+		      forms.rows[0].bytes_max == 64 << 10 && hdd->scheme.data == 1 &&
+		      hdd->scheme.parity == 4 && !hdd->interim.is_some &&
+		      hdd->placement.kind == wire_placement_is_ruled &&
+		      hdd->placement.ruled.spread.per_domain == 3 &&
+		      flash->placement.ruled.class.kind == wire_storage_class_is_flash &&
+		      forms.space.writable_bytes == 1 && forms.space.stored_bytes == 2,
+	      "forms");
+	check(read_forms(ROWS, 0, &forms) && read_forms(DATA, 0, &forms) &&
+		      read_forms(DATA, EGGS_DATA_BLOCKS_MAX + 1, &forms) &&
+		      read_forms(PARITY, EGGS_PARITY_BLOCKS_MAX + 1, &forms) &&
+		      read_forms(PER_DOMAIN, 0, &forms),
+	      "forms beyond the limits are refused");
+}
+
+static void refusals_of_reads(void)
+{
+	u8 bytes[] = { 1, wire_block_refusal_is_not_found };
+	struct eggs_reader r;
+
+	eggs_reader_init(&r, bytes, sizeof(bytes));
+	check(eggs_get_pages(&r, 1) == -ENODATA, "a missing block is to blame");
+	bytes[1] = wire_block_refusal_is_overloaded;
+	eggs_reader_init(&r, bytes, sizeof(bytes));
+	check(eggs_get_pages(&r, 1) == -EIO, "a block of a busy disk is not to blame");
 }
 
 static void contents(void)
@@ -526,7 +654,7 @@ static void damaged_answers(unsigned int rounds)
 		size_t len;
 
 		/* Disks and groups say in front whether it worked. */
-		bool has_result = what == 8 || what == 9 || what == 17;
+		bool has_result = what == 8 || what == 9 || what == 17 || what == 20;
 
 		good[0] = what == 8;
 		len = golden(answers[what], 0, good + has_result) + has_result;
@@ -639,9 +767,13 @@ int main(int argc, char **argv)
 	questions();
 	changes_of_names();
 	changes_of_content();
+	writes_of_several_blocks();
+	restart_in_interim_form();
 	commits_drafts_and_locks();
 	contents();
 	policies_of_a_directory();
+	forms_of_a_directory();
+	refusals_of_reads();
 	listings_end();
 	frames();
 	erasure();

@@ -16,7 +16,6 @@
 
 #define MAGIC 0x45474753 /* "EGGS" */
 #define READAHEAD_BYTES (4 << 20)
-#define SPACE_AGE_MS 10000
 /* Batches of pages that are read at once. */
 #define READERS_MAX 32
 
@@ -61,22 +60,18 @@ static void eggsfs_evict_inode(struct inode *inode)
 
 static int eggsfs_statfs(struct dentry *dentry, struct kstatfs *stat)
 {
-	struct eggs_cluster *cluster = &eggsfs_of(dentry->d_sb)->cluster;
 	struct dentry *dir = d_is_dir(dentry) ? dget(dentry) : dget_parent(dentry);
-	struct eggs_map *map;
+	struct eggsfs *fs = eggsfs_of(dentry->d_sb);
+	int err = eggsfs_show_space(fs, d_inode(dir)->i_ino, stat);
 
-	eggs_map_refresh(cluster, SPACE_AGE_MS); /* if it fails, the old map is a good guess */
-	map = eggs_map_get(cluster);
+	if (!err)
+		eggsfs_show_quota(fs, d_inode(dir)->i_ino, stat);
+	dput(dir);
 	stat->f_type = MAGIC;
 	stat->f_bsize = EGGS_PAGE_BYTES;
-	stat->f_blocks = map->capacity_bytes / EGGS_PAGE_BYTES;
-	stat->f_bfree = map->available_bytes / EGGS_PAGE_BYTES;
-	eggsfs_show_quota(eggsfs_of(dir->d_sb), d_inode(dir)->i_ino, stat);
-	dput(dir);
 	stat->f_bavail = stat->f_bfree;
 	stat->f_namelen = EGGS_NAME_BYTES_MAX;
-	eggs_map_put(map);
-	return 0;
+	return err;
 }
 
 static int eggsfs_show_options(struct seq_file *seq, struct dentry *root)

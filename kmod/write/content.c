@@ -96,6 +96,7 @@ void eggsfs_content_end(struct eggsfs_content *content)
 	xa_destroy(content->pages);
 	kfree(content->pages);
 	content->pages = NULL;
+	kfree(content->forms);
 	if (content->kept)
 		queue_abort(content->fs, &content->transient);
 	iput(content->kept);
@@ -302,9 +303,9 @@ static u32 inline_bytes_max(const struct eggsfs_content *content)
 		     eggsfs_content_extends(content) ? PAGE_SIZE - 1 : 0);
 }
 
-static unsigned long gather_pages(const struct eggs_policies *policies)
+static unsigned long gather_pages(const struct eggs_forms *forms)
 {
-	u64 bytes = policies->rows[policies->row_count - 1].bytes_max;
+	u64 bytes = forms->rows[forms->row_count - 1].bytes_max;
 
 	return clamp_t(u64, bytes >> PAGE_SHIFT, 1, GATHER_PAGES_MAX);
 }
@@ -332,15 +333,15 @@ static int store_next(struct eggsfs_content *content, bool is_last)
 		bytes = min(content->size, (u64)index << PAGE_SHIFT) - old;
 		err = add_hole(content, bytes);
 	} else {
-		end = min_t(u64, all, first + gather_pages(&content->policies));
+		end = min_t(u64, all, first + gather_pages(content->forms));
 		end = extent_end(content, index, end);
 		bytes = min(content->size, end << PAGE_SHIFT) - old;
 		if (bytes <= inline_bytes_max(content))
 			err = add_inline(content, bytes);
 		else
 			err = eggsfs_store(&content->fs->cluster, &content->transient,
-					   &content->policies, old - content->origin,
-					   content->pages, first, bytes);
+					   &content->policies, content->forms,
+					   old - content->origin, content->pages, first, bytes);
 	}
 	if (err) {
 		content->is_torn = true;
@@ -356,8 +357,12 @@ static int need_policies(struct eggsfs_content *content)
 {
 	int err = 0;
 
+	if (!content->forms)
+		content->forms = kmalloc(sizeof(*content->forms), GFP_KERNEL);
+	if (!content->forms)
+		return -ENOMEM;
 	if (!content->has_policies)
-		err = eggsfs_policies(content->fs, content->dir, &content->policies);
+		err = eggsfs_forms(content->fs, content->dir, &content->policies, content->forms);
 	content->has_policies = !err;
 	return err;
 }
@@ -374,7 +379,7 @@ static int make_room(struct eggsfs_content *content)
 		return 0;
 	err = need_policies(content);
 	while (!err && content->size - content->stored >= PAGE_SIZE &&
-	       (content->fresh >= gather_pages(&content->policies) ||
+	       (content->fresh >= gather_pages(content->forms) ||
 		(content->fresh >= GATHER_PAGES_MIN &&
 		 atomic_long_read(&content->fs->gathered) > most)))
 		err = store_next(content, false);

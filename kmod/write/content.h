@@ -30,6 +30,7 @@ struct eggsfs_content {
 	struct file_ra_state ahead; /* for reading what is stored */
 	bool has_policies;
 	struct eggs_policies policies;
+	struct eggs_forms *forms; /* under these policies; NULL until they are needed */
 
 	/* The file that is continued. */
 	u64 continued;

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * Stores the bytes of an extent in blocks: lays them out as the policies say, adds parity, writes
+ * Stores the bytes of an extent in blocks: encodes them in the form that the policies say, writes
  * all blocks at once, and certifies them with the proofs of their disks.
  *
- * A block whose disk fails, or is much slower than the others, goes to another disk: of a free
- * failure domain, or of its own. Without one, the extent does without the block, and the servers
- * make it again later; at least one more than are needed to read have to be there. For those, the
- * writer waits until their disks can be reached again: they may be restarting.
+ * A block whose disk fails, or is much slower than the others, goes to another disk that its form
+ * permits. Without one, the extent does without the block, and the servers make it again later; at
+ * least one more disk than blocks are needed to read has to be there. For those, the writer waits
+ * until they can be reached again: they may be restarting.
+ *
+ * If blocks share failure domains, those that are left during an outage may not survive a further
+ * domain. The extent then takes its interim form, until the collector gives it the full one.
  */
-#include <linux/highmem.h>
 #include <linux/slab.h>
-#include <linux/xarray.h>
 
-#include "codec/erasure.h"
 #include "write/write.h"
 
 /* Without progress. If nearly all blocks are late, the cause is not their disks, but the path. */
@@ -27,12 +27,16 @@
 #define TRIES_MAX 6
 #define RESEND_MS 100
 
-/* One block of the extent on its way. */
+/* The blocks for one disk: a single one, or all data blocks. They travel and move together. */
 struct shipment {
-	struct eggs_placed placed;
+	u8 first; /* the index of its first block */
+	u8 count;
+	struct eggs_map_disk disk; /* where it was sent; only the id if the map lacks the disk */
 	unsigned long renew_at; /* in jiffies */
 	struct eggs_payload *payload;
 	struct eggs_call *call;
+	int result; /* of the last call; -EINPROGRESS while that lasts */
+	bool is_unreachable; /* the last call has ended without an answer, and was not late */
 	bool was_sent; /* before this call */
 	unsigned int tries;
 	enum { TO_SEND, SENT, STORED, GIVEN_UP } state;
@@ -41,11 +45,21 @@ struct shipment {
 struct store {
 	struct eggs_cluster *cluster;
 	const struct eggs_transient *transient;
-	struct eggs_new_extent extent;
-	unsigned int blocks;
+	struct eggs_form form;
+	u32 stripe_bytes;
+	struct xarray *pages;
+	u64 first_page;
+	bool is_added; /* the shard has the extent, in this form or another */
+
+	struct eggsfs_encoded encoded;
+	unsigned int shipment_count;
 	struct shipment shipments[EGGS_CELLS_MAX];
+	struct eggs_placed placed[EGGS_CELLS_MAX];
 	struct eggs_proofs proofs;
-	struct eggs_disks exclude;
+	u8 question[EGGS_WRITE_BYTES];
+
+	struct eggs_disks failed; /* disks that have failed this extent */
+	struct eggs_disks avoided; /* those, and the ones that were suspected before */
 	unsigned long began; /* older extents get the link first */
 	unsigned int lead_ms;
 	unsigned long moved; /* the last progress, in jiffies */
@@ -53,238 +67,184 @@ struct store {
 	bool is_full; /* a disk or the cluster has no room */
 };
 
-/* The layout for so many bytes: as many stripes as fit, cells just large enough. */
-static void lay_out(struct eggs_new_extent *extent, const struct eggs_policies *policies)
-{
-	u64 per_cell;
-	u8 row = 0;
+static const struct eggs_disks no_disks;
 
-	while (row + 1 < policies->row_count && extent->size > policies->rows[row].bytes_max)
-		row++;
-	extent->data = policies->rows[row].data;
-	extent->parity = policies->rows[row].parity;
-	extent->on_flash = extent->size <= policies->flash_bytes_max;
-	extent->stripes = clamp_t(u64, div_u64(extent->size, policies->stripe_bytes), 1,
-				  EGGS_STRIPES_MAX);
-	per_cell = DIV_ROUND_UP_ULL(extent->size, extent->stripes * extent->data);
-	extent->cell_bytes = round_up(per_cell, EGGS_PAGE_BYTES);
+#define for_each_shipment(shipment, store)    \
+	for ((shipment) = (store)->shipments; \
+	     (shipment) < (store)->shipments + (store)->shipment_count; (shipment)++)
+
+static struct wire_spread spread_of(const struct eggs_form *form)
+{
+	if (form->placement.kind == wire_placement_is_ruled)
+		return form->placement.ruled.spread;
+	return (struct wire_spread){ .kind = wire_spread_is_per_domain, .per_domain = 1 };
 }
 
-static u32 block_pages(const struct eggs_new_extent *extent)
+/* The fewest disks of an extent: one more than blocks are needed to read, if it has parity. */
+static unsigned int disks_min(const struct store *store)
 {
-	return extent->stripes * (extent->cell_bytes / EGGS_PAGE_BYTES);
+	return store->form.scheme.data + (store->form.scheme.parity > 0);
 }
 
-/* The pages of a data block: those of the file, and zeros behind its end. */
-static struct eggs_payload *data_block(const struct eggs_new_extent *extent, struct xarray *pages,
-				       u64 first, u8 index)
+/*
+ * Whether blocks share failure domains, and the extent has to survive a domain even during an
+ * outage. That takes three domains. For all other forms, the number of disks says enough.
+ */
+static bool must_survive_domain(const struct eggs_form *form)
 {
-	u32 cell_pages = extent->cell_bytes / EGGS_PAGE_BYTES;
-	struct eggs_payload *payload = eggs_payload_new(block_pages(extent));
-	u64 end = first + DIV_ROUND_UP_ULL(extent->size, EGGS_PAGE_BYTES);
-	u32 at;
+	struct wire_spread spread = spread_of(form);
 
-	if (!payload)
-		return NULL;
-	for (at = 0; at < payload->count; at++) {
-		u64 cell = (u64)(at / cell_pages) * extent->data + index;
-		u64 number = first + cell * cell_pages + at % cell_pages;
-		struct page *page = number < end ? xa_load(pages, number) : NULL;
+	return spread.kind == wire_spread_is_per_domain && spread.per_domain > 1 &&
+	       form->scheme.parity >= spread.per_domain &&
+	       form->scheme.data + form->scheme.parity > 2 * spread.per_domain;
+}
 
-		if (!page)
-			page = ZERO_PAGE(0);
-		get_page(page);
-		payload->pages[at].bv_page = page;
-		payload->pages[at].bv_len = EGGS_PAGE_BYTES;
+/* These take a bit for each state of the shipments that count. */
+static unsigned int count_disks(const struct store *store, unsigned int states)
+{
+	const struct shipment *shipment;
+	unsigned int count = 0;
+
+	for_each_shipment(shipment, store)
+		count += !!(states & BIT(shipment->state));
+	return count;
+}
+
+static bool is_safe(const struct store *store, unsigned int states)
+{
+	unsigned int disks = count_disks(store, states);
+	const struct shipment *lost, *other;
+
+	if (disks < disks_min(store))
+		return false;
+	if (!must_survive_domain(&store->form))
+		return true;
+	for_each_shipment(lost, store) {
+		unsigned int left = 0;
+
+		for_each_shipment(other, store)
+			left += states & BIT(other->state) &&
+				other->disk.domain != lost->disk.domain;
+		if (left < store->form.scheme.data)
+			return false;
 	}
-	return payload;
+	return true;
 }
 
-static struct eggs_payload *parity_block(const struct store *store, u8 index)
+/* Whether so many blocks were given up that only the interim form can be safe. */
+static bool needs_interim(const struct store *store)
 {
-	const struct eggs_new_extent *extent = &store->extent;
-	struct eggs_payload *payload = eggs_payload_new(block_pages(extent));
-	u8 factors[EGGS_DATA_BLOCKS_MAX], from[EGGS_DATA_BLOCKS_MAX];
-	u32 at;
-	u8 i;
+	return store->form.interim.is_some && !is_safe(store, ~(unsigned int)BIT(GIVEN_UP));
+}
 
-	if (!payload)
-		return NULL;
-	for (i = 0; i < extent->data; i++)
-		from[i] = i;
-	eggs_erasure_factors(index, from, extent->data, factors);
-	for (at = 0; at < payload->count; at++) {
-		struct page *page = alloc_page(GFP_KERNEL | __GFP_ZERO);
-		u8 *sum;
+/* Whether the extent can do without the blocks that are still on their way. */
+static bool is_ahead(const struct store *store)
+{
+	if (store->form.interim.is_some)
+		return count_disks(store, BIT(STORED)) >= disks_min(store);
+	return is_safe(store, BIT(STORED));
+}
 
-		if (!page) {
-			eggs_payload_put(payload);
-			return NULL;
-		}
-		payload->pages[at].bv_page = page;
-		payload->pages[at].bv_len = EGGS_PAGE_BYTES;
-		sum = kmap_local_page(page);
-		for (i = 0; i < extent->data; i++) {
-			struct page *data = store->shipments[i].payload->pages[at].bv_page;
-			void *bytes = kmap_local_page(data);
+/* Takes the places of a shipment over from a reply, if they are for just its blocks. */
+static int take_places(struct store *store, struct shipment *shipment, struct eggs_reader *r)
+{
+	const struct eggs_new_extent *extent = &store->encoded.extent;
+	struct eggs_placed *placed = &store->placed[shipment->first];
 
-			eggs_erasure_add(sum, bytes, EGGS_PAGE_BYTES, factors[i]);
-			kunmap_local(bytes);
-		}
-		kunmap_local(sum);
-		cond_resched();
+	for (u8 i = 0; i < shipment->count; i++) {
+		eggs_get_placed(r, &placed[i]);
+		if (r->bad || placed[i].index != shipment->first + i ||
+		    placed[i].disk_id != placed[0].disk_id ||
+		    placed[i].sum != extent->sums[placed[i].index] ||
+		    placed[i].size != (u64)extent->stripes * extent->cell_bytes)
+			return -EPROTO;
 	}
-	return payload;
-}
-
-static u64 sum_of(const struct eggs_payload *payload)
-{
-	struct eggs_sum sum;
-	u32 at;
-
-	eggs_sum_init(&sum, 0);
-	for (at = 0; at < payload->count; at++) {
-		void *bytes = kmap_local_page(payload->pages[at].bv_page);
-
-		eggs_sum_add(&sum, bytes, EGGS_PAGE_BYTES);
-		kunmap_local(bytes);
-	}
-	return eggs_sum_finish(&sum);
-}
-
-/* With one data block, all others are copies. */
-static int encode(struct store *store, struct xarray *pages, u64 first)
-{
-	struct eggs_new_extent *extent = &store->extent;
-	unsigned int i;
-
-	for (i = 0; i < store->blocks; i++) {
-		struct shipment *shipment = &store->shipments[i];
-
-		if (i > 0 && extent->data == 1) {
-			shipment->payload = store->shipments[0].payload;
-			kref_get(&shipment->payload->ref);
-			extent->sums[i] = extent->sums[0];
-			continue;
-		}
-		shipment->payload = i < extent->data ? data_block(extent, pages, first, i) :
-						       parity_block(store, i);
-		if (!shipment->payload)
-			return -ENOMEM;
-		extent->sums[i] = sum_of(shipment->payload);
-		cond_resched();
-	}
-	return 0;
-}
-
-/* Takes the place of a block over, if it is one for just this block. */
-static int take_place(struct store *store, const struct eggs_placed *placed)
-{
-	struct shipment *shipment = &store->shipments[placed->index];
-
-	if (placed->index >= store->blocks || shipment->state != TO_SEND ||
-	    placed->sum != store->extent.sums[placed->index] ||
-	    placed->size != (u64)shipment->payload->count * EGGS_PAGE_BYTES)
-		return -EPROTO;
-	shipment->placed = *placed;
 	shipment->renew_at = jiffies + msecs_to_jiffies(RENEW_MS);
 	return 0;
 }
 
-static int place_all(struct store *store, const struct eggs_disks *exclude, bool *is_refused)
+/* Asks for the places of all blocks. @refusal gets the reason if the shard refuses. */
+static int place_all(struct store *store, const struct eggs_disks *exclude, u32 *refusal)
 {
-	struct eggs_change *change = eggs_change_new(0);
-	struct eggs_placed placed;
-	u32 count, i, next = 0;
+	const struct eggs_new_extent *extent = &store->encoded.extent;
+	struct eggs_change *change = eggs_change_new(EGGS_DISKS_BYTES);
+	struct shipment *shipment;
+	u32 count = 0;
 	int err;
 
-	*is_refused = false;
+	*refusal = EGGS_NOT_REFUSED;
 	if (!change)
 		return -ENOMEM;
-	eggs_put_add_extent(&change->w, store->transient, &store->extent, exclude);
+	if (store->is_added)
+		eggs_put_restart_extent(&change->w, store->transient, extent, exclude);
+	else
+		eggs_put_add_extent(&change->w, store->transient, extent, exclude);
 	err = eggs_change_shard(store->cluster, store->transient->file, change);
-	*is_refused = err && change->refusal == wire_refusal_is_no_space;
-	if (!err)
+	if (err)
+		*refusal = change->refusal;
+	else
 		err = eggs_get_placed_reply(&change->r, &count);
-	for (i = 0; i < store->blocks; i++)
-		store->shipments[i].state = TO_SEND;
-	for (i = 0; !err && i < count; i++) {
-		eggs_get_placed(&change->r, &placed);
-		if (change->r.bad || placed.index < next)
-			err = -EPROTO;
-		else
-			err = take_place(store, &placed);
-		/* There are fewer places than blocks if there are too few failure domains. */
-		for (; !err && next < placed.index; next++)
-			store->shipments[next].state = GIVEN_UP;
-		next++;
+	/* The last blocks have no places if there are too few disks. */
+	for_each_shipment(shipment, store) {
+		shipment->state = shipment->first < count ? TO_SEND : GIVEN_UP;
+		if (!err && shipment->state == TO_SEND)
+			err = take_places(store, shipment, &change->r);
 	}
-	for (; !err && next < store->blocks; next++)
-		store->shipments[next].state = GIVEN_UP;
+	if (!err && !eggs_reader_done(&change->r))
+		err = -EPROTO;
+	store->is_added |= !err;
 	eggs_change_end(change);
 	return err;
 }
 
 /*
- * Asks for another place. Without one, the block is given up. If the extent needs it, it keeps its
- * place, and the result is -EAGAIN. The block leaves its disk for certain only if @exclude is not
+ * Asks for another place. Without one, the shipment is given up. If the extent needs it, it keeps
+ * its place, and the result is -EAGAIN. It leaves its disk for certain only if @exclude is not
  * empty.
  */
-static int place_again(struct store *store, u8 index, const struct eggs_disks *exclude)
+static int place_again(struct store *store, struct shipment *shipment,
+		       const struct eggs_disks *exclude)
 {
-	struct eggs_change *change = eggs_change_new(0);
-	struct eggs_placed placed;
+	struct eggs_change *change = eggs_change_new(EGGS_DISKS_BYTES);
 	u32 count;
 	int err;
 
 	if (!change)
 		return -ENOMEM;
-	eggs_put_replace_block(&change->w, store->transient, store->extent.offset, index, exclude);
+	eggs_put_replace_blocks(&change->w, store->transient, store->encoded.extent.offset,
+				shipment->first, shipment->count, exclude);
 	err = eggs_change_shard(store->cluster, store->transient->file, change);
 	if (err && change->refusal == wire_refusal_is_no_space)
 		err = -EAGAIN;
 	if (!err)
 		err = eggs_get_placed_reply(&change->r, &count);
-	if (!err && count == 0) {
-		store->shipments[index].state = GIVEN_UP;
-	} else if (!err) {
-		eggs_get_placed(&change->r, &placed);
-		err = change->r.bad || placed.index != index ? -EPROTO :
-							       take_place(store, &placed);
-	}
+	if (!err && count == 0)
+		shipment->state = GIVEN_UP;
+	else if (!err)
+		err = take_places(store, shipment, &change->r);
 	eggs_change_end(change);
 	return err;
 }
 
-static void exclude(struct store *store, u64 disk_id)
-{
-	struct eggs_disks *list = &store->exclude;
-	u32 i;
-
-	for (i = 0; i < list->count; i++)
-		if (list->disks[i] == disk_id)
-			return;
-	if (list->count < EGGS_EXCLUDE_MAX)
-		list->disks[list->count++] = disk_id;
-}
-
 static void start_call(struct store *store, struct shipment *shipment)
 {
+	const struct eggs_placed *placed = &store->placed[shipment->first];
 	struct eggs_map *map = eggs_map_get(store->cluster);
-	struct eggs_question question;
-	const struct eggs_map_node *node;
-	struct eggs_message message;
+	const struct eggs_map_disk *disk = eggs_map_disk(map, placed->disk_id);
+	const struct eggs_map_node *node = disk ? eggs_find_node(map, disk->node) : NULL;
+	struct eggs_message message = { .kind = EGGS_KIND_BLOCK,
+					.body = store->question,
+					.payload = shipment->payload,
+					.rank = store->began };
 	struct eggs_call *call;
-	bool is_good;
+	struct eggs_writer w;
 
-	node = eggs_find_disk(store->cluster, map, shipment->placed.disk_id, &is_good);
+	shipment->disk = disk ? *disk : (struct eggs_map_disk){ .disk_id = placed->disk_id };
 	if (node) {
-		eggs_question_init(&question);
-		eggs_put_write(&question.w, &shipment->placed);
-		message = eggs_message_of(EGGS_KIND_BLOCK, &question);
+		eggs_writer_init(&w, store->question, sizeof(store->question));
+		eggs_put_write(&w, placed, shipment->count);
+		message.body_len = w.len;
 		message.process = node->node;
-		message.payload = shipment->payload;
-		message.rank = store->began;
 		call = eggs_call_start(&store->cluster->transport, &node->address, &message,
 				       TIMEOUT_MS);
 		if (!IS_ERR(call))
@@ -300,76 +260,62 @@ static void end_call(struct shipment *shipment)
 	shipment->call = NULL;
 }
 
-/* Sends a block with a capability that lasts for its way. Replaces a call that still waits. */
-static int send(struct store *store, u8 index)
+/* Sends blocks with capabilities that last for their way. Replaces a call that still waits. */
+static int send(struct store *store, struct shipment *shipment)
 {
-	static const struct eggs_disks nothing;
-	struct shipment *shipment = &store->shipments[index];
 	int err;
 
 	end_call(shipment);
 	shipment->state = TO_SEND;
 	if (time_after(jiffies, shipment->renew_at)) {
 		shipment->renew_at = jiffies + msecs_to_jiffies(RENEW_MS);
-		err = place_again(store, index, &nothing);
+		err = place_again(store, shipment, &no_disks);
 		if (err && err != -EAGAIN)
 			return err;
 	}
 	if (shipment->state == TO_SEND) {
 		shipment->state = SENT;
+		shipment->result = -EINPROGRESS;
+		shipment->is_unreachable = false;
 		start_call(store, shipment);
 	}
 	return 0;
 }
 
-static int read_proof(struct store *store, u8 index)
+static int read_proofs(struct store *store, const struct shipment *shipment)
 {
-	const struct eggs_call *call = store->shipments[index].call;
 	struct eggs_reader r;
 
-	eggs_reader_init(&r, call->answer, call->answer_len);
-	return eggs_get_written(&r, store->proofs.tags[index]);
+	eggs_reader_init(&r, shipment->call->answer, shipment->call->answer_len);
+	return eggs_get_written(&r, &store->proofs.tags[shipment->first], shipment->count);
 }
 
-static unsigned int needed(const struct store *store)
+/* Waits a moment for the answer about a shipment: -EINPROGRESS if there is none yet. */
+static int await(struct store *store, struct shipment *shipment, unsigned int wait_ms)
 {
-	return store->extent.data + (store->extent.parity > 0);
-}
-
-static unsigned int stored(const struct store *store)
-{
-	unsigned int i, count = 0;
-
-	for (i = 0; i < store->blocks; i++)
-		count += store->shipments[i].state == STORED;
-	return count;
-}
-
-/* Waits a moment for the answer about a block: -EINPROGRESS if there is none yet. */
-static int await(struct store *store, u8 index, unsigned int wait_ms)
-{
-	struct shipment *shipment = &store->shipments[index];
-	bool is_ahead = stored(store) >= needed(store);
 	struct eggs_call *call = shipment->call;
+	bool was_ahead = is_ahead(store);
 	unsigned long moved;
 	int err;
 
 	if (!call)
 		return -EIO;
-	err = eggs_call_poll(call, wait_ms, is_ahead ? store->lead_ms : 0);
+	err = eggs_call_poll(call, wait_ms, was_ahead ? store->lead_ms : 0);
 	if (err == -EINPROGRESS || err == -EINTR)
 		return err;
+	shipment->is_unreachable = err && err != -ETIMEDOUT && err != -ENOMEM;
 	if (!err)
-		err = read_proof(store, index);
+		err = read_proofs(store, shipment);
 	/* Bytes that were sent again in vain are no progress of the extent. */
 	moved = err ? READ_ONCE(call->transfer.moved) : jiffies;
 	if ((!err || !shipment->was_sent) && time_after(moved, store->moved))
 		store->moved = moved;
 	if (!err) {
 		shipment->state = STORED;
-		store->proofs.has[index] = true;
+		for (u8 i = 0; i < shipment->count; i++)
+			store->proofs.has[shipment->first + i] = true;
 	}
-	if (!err && !is_ahead)
+	if (!err && !was_ahead)
 		store->lead_ms = clamp_t(unsigned int, jiffies_to_msecs(moved - call->transfer.began),
 					 store->lead_ms, TIMEOUT_MS);
 	shipment->was_sent = true;
@@ -377,28 +323,110 @@ static int await(struct store *store, u8 index, unsigned int wait_ms)
 	return err;
 }
 
-/* A block was not stored where it was sent. */
-static int retry(struct store *store, u8 index, int why)
+/* Waits until each shipment that was sent is stored, has failed, or is late. */
+static int await_all(struct store *store)
 {
-	struct shipment *shipment = &store->shipments[index];
+	struct shipment *shipment;
+	unsigned int pending;
+	int err;
+
+	do {
+		pending = 0;
+		for_each_shipment(shipment, store) {
+			if (shipment->state != SENT || shipment->result != -EINPROGRESS)
+				continue;
+			shipment->result = await(store, shipment, pending ? 0 : 10);
+			if (shipment->result == -EINTR)
+				return -EINTR;
+			if (shipment->result != -EINPROGRESS)
+				continue;
+			pending++;
+			if (!eggs_call_is_waiting(shipment->call) ||
+			    !time_after(jiffies, shipment->renew_at))
+				continue;
+			err = send(store, shipment);
+			if (err)
+				return err;
+		}
+	} while (pending);
+	return 0;
+}
+
+/*
+ * Whether the other disks of the process would fail, too: it cannot be reached, or a second one of
+ * them is late while none has stored a block.
+ */
+static bool is_process_down(const struct store *store, const struct shipment *shipment,
+			    const struct eggs_map *map)
+{
+	const struct shipment *other;
+
+	if (shipment->result != -ETIMEDOUT)
+		return shipment->is_unreachable;
+	for_each_shipment(other, store)
+		if (other->state == STORED && other->disk.node == shipment->disk.node)
+			return false;
+	for (u32 i = 0; i < store->failed.count; i++) {
+		const struct eggs_map_disk *disk = eggs_map_disk(map, store->failed.disks[i]);
+
+		if (disk && disk->node == shipment->disk.node &&
+		    disk->disk_id != shipment->disk.disk_id)
+			return true;
+	}
+	return false;
+}
+
+/* Keeps blocks away from the disk of a shipment, or from all disks of its process. */
+static void blame_disk(struct store *store, const struct shipment *shipment)
+{
+	struct eggs_map *map = eggs_map_get(store->cluster);
+	const struct eggs_map_disk *disk = &shipment->disk;
+
+	if (shipment->result == -ETIMEDOUT)
+		atomic64_inc(&store->cluster->transport.counters.late_blocks);
+	store->is_full |= shipment->result == -ENOSPC;
+	eggs_add_disk(&store->failed, disk->disk_id);
+	eggs_add_disk(&store->avoided, disk->disk_id);
+	if (is_process_down(store, shipment, map)) {
+		eggs_suspect_process(store->cluster, disk);
+		eggs_add_disks_of(&store->failed, map, disk->node);
+		eggs_add_disks_of(&store->avoided, map, disk->node);
+	} else {
+		eggs_suspect_disk(store->cluster, disk->disk_id);
+	}
+	eggs_map_put(map);
+}
+
+/* A shipment was not stored. It is sent to the same disk again, or else stays SENT, to be moved. */
+static void judge_failure(struct store *store, struct shipment *shipment)
+{
+	shipment->tries++;
+	if (shipment->result == -EBUSY && shipment->tries < 4 * TRIES_MAX) {
+		/* Only the queue of the disk was full. */
+		schedule_timeout_killable(msecs_to_jiffies(RESEND_MS));
+		shipment->state = TO_SEND;
+	} else if (shipment->result == -EKEYEXPIRED && time_after(jiffies, shipment->renew_at) &&
+		   shipment->tries < TRIES_MAX) {
+		/* It gets new capabilities: the link was too slow, not the disk. */
+		shipment->state = TO_SEND;
+	} else {
+		blame_disk(store, shipment);
+	}
+}
+
+/* Finds another disk for a shipment, gives it up, or lets it wait for its disk. */
+static int move(struct store *store, struct shipment *shipment)
+{
 	int err;
 
 	shipment->state = TO_SEND;
-	shipment->tries++;
-	if (why == -EBUSY && shipment->tries < 4 * TRIES_MAX) {
-		schedule_timeout_killable(msecs_to_jiffies(RESEND_MS));
-		return 0; /* to the same disk again: only its queue was full */
+	err = shipment->tries < TRIES_MAX ? place_again(store, shipment, &store->avoided) : -EIO;
+	if (err == -EAGAIN && store->avoided.count > store->failed.count) {
+		/* Hosts may restart in turn, so a disk that was suspected before may be back. */
+		store->avoided = store->failed;
+		err = place_again(store, shipment, &store->avoided);
 	}
-	if (why == -EKEYEXPIRED && time_after(jiffies, shipment->renew_at) &&
-	    shipment->tries < TRIES_MAX)
-		return 0; /* with a new capability: the link was too slow, not the disk */
-	if (why == -ETIMEDOUT)
-		atomic64_inc(&store->cluster->transport.counters.late_blocks);
-	store->is_full |= why == -ENOSPC;
-	eggs_suspect_disk(store->cluster, shipment->placed.disk_id);
-	exclude(store, shipment->placed.disk_id);
-	err = shipment->tries < TRIES_MAX ? place_again(store, index, &store->exclude) : -EIO;
-	if (err == -EAGAIN && why != -ENOSPC &&
+	if (err == -EAGAIN && shipment->result != -ENOSPC &&
 	    time_before(jiffies, store->moved + msecs_to_jiffies(TIMEOUT_MS)) &&
 	    READ_ONCE(store->cluster->aborted) == store->aborted) {
 		shipment->tries--;
@@ -413,98 +441,135 @@ static int retry(struct store *store, u8 index, int why)
 	return err;
 }
 
-/* Waits until each block that was sent is stored, has failed, or is late. */
-static int await_all(struct store *store, int *results)
+/* Sends what is to be sent, and waits for it. */
+static int send_all(struct store *store)
 {
-	unsigned int i, pending;
+	struct shipment *shipment;
 	int err = 0;
 
-	do {
-		pending = 0;
-		for (i = 0; i < store->blocks && !err; i++) {
-			struct shipment *shipment = &store->shipments[i];
-
-			if (shipment->state != SENT || results[i] != -EINPROGRESS)
-				continue;
-			results[i] = await(store, i, pending ? 0 : 10);
-			if (results[i] == -EINTR)
-				return -EINTR;
-			if (results[i] != -EINPROGRESS)
-				continue;
-			pending++;
-			if (eggs_call_is_waiting(shipment->call) &&
-			    time_after(jiffies, shipment->renew_at))
-				err = send(store, i);
-		}
-	} while (pending && !err);
+	for_each_shipment(shipment, store)
+		if (!err && shipment->state == TO_SEND)
+			err = send(store, shipment);
+	if (!err)
+		err = await_all(store);
+	/* All failures first, so that no block moves to a disk that has just failed. */
+	for_each_shipment(shipment, store)
+		if (!err && shipment->state == SENT)
+			judge_failure(store, shipment);
+	for_each_shipment(shipment, store)
+		if (!err && shipment->state == SENT && !needs_interim(store))
+			err = move(store, shipment);
 	return err;
 }
 
-/* Sends what is to be sent. Returns whether something has to be sent again. */
-static int send_all(struct store *store, bool *again)
+static int make_shipments(struct store *store)
 {
-	int results[EGGS_CELLS_MAX], err = 0;
-	unsigned int i;
+	const struct wire_scheme *scheme = &store->form.scheme;
+	bool is_together = spread_of(&store->form).kind == wire_spread_is_data_together;
+	struct shipment *shipment;
 
-	*again = false;
-	for (i = 0; i < store->blocks && !err; i++) {
-		results[i] = -EINPROGRESS;
-		if (store->shipments[i].state == TO_SEND)
-			err = send(store, i);
+	store->proofs = (struct eggs_proofs){ .count = scheme->data + scheme->parity };
+	for (u8 first = 0; first < store->proofs.count; first += shipment->count) {
+		shipment = &store->shipments[store->shipment_count];
+		*shipment = (struct shipment){ .first = first, .count = 1 };
+		if (is_together && first == 0)
+			shipment->count = scheme->data;
+		shipment->payload = eggsfs_join_blocks(&store->encoded, first, shipment->count);
+		if (!shipment->payload)
+			return -ENOMEM;
+		store->shipment_count++;
 	}
-	if (!err)
-		err = await_all(store, results);
-	for (i = 0; i < store->blocks && !err; i++) {
-		if (store->shipments[i].state != SENT)
-			continue;
-		err = retry(store, i, results[i]);
-		*again |= store->shipments[i].state == TO_SEND;
+	return 0;
+}
+
+static void end_shipments(struct store *store)
+{
+	struct shipment *shipment;
+
+	for_each_shipment(shipment, store) {
+		end_call(shipment);
+		eggs_payload_put(shipment->payload);
 	}
+	store->shipment_count = 0;
+	eggsfs_free_blocks(&store->encoded);
+}
+
+/* Avoids suspected disks if possible. -EAGAIN if the extent needs its interim form. */
+static int place_extent(struct store *store)
+{
+	u32 refusal;
+	int err;
+
+	store->failed.count = 0;
+	eggs_suspects(store->cluster, &store->avoided);
+	err = place_all(store, &store->avoided, &refusal);
+	if (store->avoided.count &&
+	    (refusal == wire_refusal_is_no_space ||
+	     (refusal == wire_refusal_is_unsafe_placement && !store->form.interim.is_some)))
+		err = place_all(store, &no_disks, &refusal);
+	if (refusal == wire_refusal_is_unsafe_placement && store->form.interim.is_some)
+		return -EAGAIN;
 	return err;
 }
 
 static int certify(struct store *store)
 {
 	struct eggs_change *change = eggs_change_new(EGGS_CELLS_MAX * (EGGS_TAG_BYTES + 1));
+	/* The last block of an interim form is always missing. */
+	unsigned int disks = store->shipment_count -
+			     (spread_of(&store->form).kind == wire_spread_is_interim);
 
 	if (!change)
 		return -ENOMEM;
-	store->proofs.count = store->blocks;
-	eggs_put_certify(&change->w, store->transient, store->extent.offset, &store->proofs);
+	if (count_disks(store, BIT(STORED)) < disks)
+		pr_warn_ratelimited("eggsfs: an extent of %llx is stored on %u of %u disks\n",
+				    store->transient->file, count_disks(store, BIT(STORED)), disks);
+	eggs_put_certify(&change->w, store->transient, store->encoded.extent.offset,
+			 &store->proofs);
 	return eggs_change_done(store->cluster, store->transient->file, change);
 }
 
+/* Stores the extent in the current form. -EAGAIN if it needs its interim form. */
 static int run(struct store *store)
 {
-	struct eggs_disks nothing = {};
-	bool again = true, is_refused;
-	int err;
+	int err = eggsfs_encode(&store->encoded, &store->form, store->stripe_bytes, store->pages,
+				store->first_page);
 
-	eggs_suspects(store->cluster, &store->exclude);
-	err = place_all(store, &store->exclude, &is_refused);
-	if (is_refused && store->exclude.count)
-		err = place_all(store, &nothing, &is_refused);
+	if (!err)
+		err = make_shipments(store);
+	if (!err)
+		err = place_extent(store);
 	store->began = jiffies;
 	store->moved = store->began;
 	store->lead_ms = LEAD_MS;
-	while (!err && again)
-		err = send_all(store, &again);
-	if (err)
-		return err;
-	if (stored(store) < needed(store))
-		return store->is_full ? -ENOSPC : -EIO;
-	if (stored(store) < store->blocks)
-		pr_warn_ratelimited("eggsfs: an extent of %llx is stored in %u of %u blocks\n",
-				    store->transient->file, stored(store), store->blocks);
-	return certify(store);
+	while (!err && count_disks(store, BIT(TO_SEND))) {
+		err = send_all(store);
+		if (!err && needs_interim(store))
+			err = -EAGAIN;
+	}
+	if (!err && !is_safe(store, BIT(STORED)))
+		err = store->is_full ? -ENOSPC : -EIO;
+	if (!err)
+		err = certify(store);
+	end_shipments(store);
+	return err;
+}
+
+static struct eggs_form find_form(const struct eggs_policies *policies,
+				  const struct eggs_forms *forms, u64 size)
+{
+	const struct eggs_form_row *row = forms->rows;
+
+	while (row + 1 < forms->rows + forms->row_count && size > row->bytes_max)
+		row++;
+	return size <= policies->flash_bytes_max ? row->flash : row->hdd;
 }
 
 int eggsfs_store(struct eggs_cluster *cluster, const struct eggs_transient *transient,
-		 const struct eggs_policies *policies, u64 offset, struct xarray *pages, u64 first,
-		 u64 size)
+		 const struct eggs_policies *policies, const struct eggs_forms *forms, u64 offset,
+		 struct xarray *pages, u64 first, u64 size)
 {
-	struct store *store = kzalloc(sizeof(*store), GFP_KERNEL);
-	unsigned int i;
+	struct store *store = kvzalloc(sizeof(*store), GFP_KERNEL);
 	int err;
 
 	if (!store)
@@ -512,18 +577,19 @@ int eggsfs_store(struct eggs_cluster *cluster, const struct eggs_transient *tran
 	store->cluster = cluster;
 	store->aborted = READ_ONCE(cluster->aborted);
 	store->transient = transient;
-	store->extent.offset = offset;
-	store->extent.size = size;
-	lay_out(&store->extent, policies);
-	store->blocks = store->extent.data + store->extent.parity;
-	err = encode(store, pages, first);
-	if (!err)
+	store->form = find_form(policies, forms, size);
+	store->stripe_bytes = policies->stripe_bytes;
+	store->pages = pages;
+	store->first_page = first;
+	store->encoded.extent.offset = offset;
+	store->encoded.extent.size = size;
+	err = run(store);
+	if (err == -EAGAIN && store->form.interim.is_some) {
+		store->form.scheme = store->form.interim.value;
+		store->form.interim.is_some = false;
+		store->form.placement.ruled.spread.kind = wire_spread_is_interim;
 		err = run(store);
-	for (i = 0; i < store->blocks; i++) {
-		end_call(&store->shipments[i]);
-		if (store->shipments[i].payload)
-			eggs_payload_put(store->shipments[i].payload);
 	}
-	kfree(store);
+	kvfree(store);
 	return err;
 }

@@ -101,8 +101,26 @@ int eggsfs_check_committable(struct inode *inode);
 
 /* policies.c */
 int eggsfs_policies(struct eggsfs *fs, u64 dir, struct eggs_policies *all);
+/* The same, and the forms of extents under these policies. */
+int eggsfs_forms(struct eggsfs *fs, u64 dir, struct eggs_policies *all, struct eggs_forms *forms);
+/* Shows how much content fits below a directory, with the redundancy of its policy. */
+int eggsfs_show_space(struct eggsfs *fs, u64 dir, struct kstatfs *stat);
 /* -EPERM below a retention lock. The shard would refuse, but few programs look at close(). */
 int eggsfs_check_rewritable(struct eggsfs *fs, u64 dir);
+
+/* encode.c */
+/* An extent and its blocks. It begins as zeros, except for the offset and size of the extent. */
+struct eggsfs_encoded {
+	struct eggs_new_extent extent;
+	struct eggs_payload *blocks[EGGS_CELLS_MAX];
+};
+
+/* Makes the blocks from @pages, as for eggsfs_store. The caller frees them, also after an error. */
+int eggsfs_encode(struct eggsfs_encoded *encoded, const struct eggs_form *form, u32 stripe_bytes,
+		  struct xarray *pages, u64 first);
+/* The pages of @count blocks, one block after the other. NULL without memory. */
+struct eggs_payload *eggsfs_join_blocks(const struct eggsfs_encoded *encoded, u8 first, u8 count);
+void eggsfs_free_blocks(struct eggsfs_encoded *encoded);
 
 /* store.c */
 /*
@@ -110,7 +128,7 @@ int eggsfs_check_rewritable(struct eggsfs *fs, u64 dir);
  * They are in @pages, from index @first on; pages that are not there are zero.
  */
 int eggsfs_store(struct eggs_cluster *cluster, const struct eggs_transient *transient,
-		 const struct eggs_policies *policies, u64 offset, struct xarray *pages, u64 first,
-		 u64 size);
+		 const struct eggs_policies *policies, const struct eggs_forms *forms, u64 offset,
+		 struct xarray *pages, u64 first, u64 size);
 
 #endif

@@ -79,6 +79,46 @@ void wire_put_block_request_report(struct eggs_writer *w, const struct wire_bloc
 	eggs_put_int(w, v->offset);
 }
 
+void wire_put_write_order(struct eggs_writer *w, const struct wire_write_order *v)
+{
+	wire_put_block_facts(w, &v->facts);
+	eggs_put_int(w, v->expiry);
+	eggs_put_fixed(w, v->capability, 16);
+}
+
+void wire_put_list_write_order(struct eggs_writer *w, const struct wire_list_write_order *v)
+{
+	eggs_put_int(w, v->count);
+	for (u32 i = 0; i < v->count; i++)
+		wire_put_write_order(w, &v->items[i]);
+}
+
+void wire_put_block_request_write_many(struct eggs_writer *w, const struct wire_block_request_write_many *v)
+{
+	wire_put_list_write_order(w, &v->orders);
+}
+
+void wire_put_block_range(struct eggs_writer *w, const struct wire_block_range *v)
+{
+	eggs_put_int(w, v->block);
+	eggs_put_int(w, v->page);
+	eggs_put_int(w, v->pages);
+	wire_put_option_u64(w, &v->checksum);
+}
+
+void wire_put_list_block_range(struct eggs_writer *w, const struct wire_list_block_range *v)
+{
+	eggs_put_int(w, v->count);
+	for (u32 i = 0; i < v->count; i++)
+		wire_put_block_range(w, &v->items[i]);
+}
+
+void wire_put_block_request_read_many(struct eggs_writer *w, const struct wire_block_request_read_many *v)
+{
+	eggs_put_int(w, v->disk_id);
+	wire_put_list_block_range(w, &v->ranges);
+}
+
 void wire_put_block_request(struct eggs_writer *w, const struct wire_block_request *v)
 {
 	eggs_put_int(w, v->kind);
@@ -91,6 +131,12 @@ void wire_put_block_request(struct eggs_writer *w, const struct wire_block_reque
 		break;
 	case wire_block_request_is_report:
 		wire_put_block_request_report(w, &v->report);
+		break;
+	case wire_block_request_is_write_many:
+		wire_put_block_request_write_many(w, &v->write_many);
+		break;
+	case wire_block_request_is_read_many:
+		wire_put_block_request_read_many(w, &v->read_many);
 		break;
 	default:
 		w->bad = true;
@@ -307,6 +353,11 @@ void wire_put_shard_query_test_lock(struct eggs_writer *w, const struct wire_sha
 	wire_put_lock_range(w, &v->wanted);
 }
 
+void wire_put_shard_query_forms(struct eggs_writer *w, const struct wire_shard_query_forms *v)
+{
+	eggs_put_int(w, v->dir);
+}
+
 void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *v)
 {
 	eggs_put_int(w, v->kind);
@@ -337,6 +388,9 @@ void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *
 		break;
 	case wire_shard_query_is_test_lock:
 		wire_put_shard_query_test_lock(w, &v->test_lock);
+		break;
+	case wire_shard_query_is_forms:
+		wire_put_shard_query_forms(w, &v->forms);
 		break;
 	default:
 		w->bad = true;
@@ -947,6 +1001,14 @@ void wire_put_end_draft(struct eggs_writer *w, const struct wire_end_draft *v)
 	eggs_put_u8(w, v->is_unrecalled);
 }
 
+void wire_put_restart_extent(struct eggs_writer *w, const struct wire_restart_extent *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+	eggs_put_int(w, v->offset);
+	wire_put_new_extent(w, &v->extent);
+}
+
 void wire_put_shard_change(struct eggs_writer *w, const struct wire_shard_change *v)
 {
 	eggs_put_int(w, v->kind);
@@ -1016,6 +1078,9 @@ void wire_put_shard_change(struct eggs_writer *w, const struct wire_shard_change
 		break;
 	case wire_shard_change_is_end_draft:
 		wire_put_end_draft(w, &v->end_draft);
+		break;
+	case wire_shard_change_is_restart_extent:
+		wire_put_restart_extent(w, &v->restart_extent);
 		break;
 	default:
 		w->bad = true;
@@ -1834,6 +1899,82 @@ void wire_get_option_new_dentry(struct eggs_reader *r, struct wire_option_new_de
 		wire_get_new_dentry(r, &v->value);
 }
 
+void wire_get_spread(struct eggs_reader *r, struct wire_spread *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_spread_is_per_domain:
+		v->per_domain = eggs_get_u8(r);
+		break;
+	case wire_spread_is_data_together:
+		break;
+	case wire_spread_is_interim:
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_extent_form(struct eggs_reader *r, struct wire_extent_form *v)
+{
+	wire_get_scheme(r, &v->scheme);
+	wire_get_spread(r, &v->spread);
+}
+
+void wire_get_placement_rule(struct eggs_reader *r, struct wire_placement_rule *v)
+{
+	wire_get_storage_class(r, &v->class);
+	wire_get_spread(r, &v->spread);
+	wire_get_extent_form(r, &v->largest);
+	v->is_listed = eggs_get_bool(r);
+}
+
+void wire_get_option_scheme(struct eggs_reader *r, struct wire_option_scheme *v)
+{
+	v->is_some = eggs_get_bool(r);
+	if (v->is_some)
+		wire_get_scheme(r, &v->value);
+}
+
+void wire_get_planned_form(struct eggs_reader *r, struct wire_planned_form *v)
+{
+	wire_get_scheme(r, &v->scheme);
+	wire_get_placement_rule(r, &v->rule);
+	wire_get_option_scheme(r, &v->interim);
+}
+
+void wire_get_form_row(struct eggs_reader *r, struct wire_form_row *v)
+{
+	v->extent_bytes_max = eggs_get_int(r, 64);
+	wire_get_planned_form(r, &v->hdd);
+	wire_get_planned_form(r, &v->flash);
+}
+
+void wire_get_list_form_row(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_form_row item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_form_row(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_usable_space(struct eggs_reader *r, struct wire_usable_space *v)
+{
+	v->writable_bytes = eggs_get_int(r, 64);
+	v->stored_bytes = eggs_get_int(r, 64);
+	v->reserved_bytes = eggs_get_int(r, 64);
+	wire_get_option_u32(r, &v->limit);
+}
+
+void wire_get_extent_forms(struct eggs_reader *r, struct wire_extent_forms *v)
+{
+	wire_get_list_form_row(r, &v->rows);
+	wire_get_usable_space(r, &v->space);
+}
+
 void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
 {
 	v->kind = eggs_get_int(r, 32);
@@ -1887,6 +2028,9 @@ void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
 		break;
 	case wire_shard_reply_is_renamed:
 		wire_get_option_new_dentry(r, &v->renamed);
+		break;
+	case wire_shard_reply_is_forms:
+		wire_get_extent_forms(r, &v->forms);
 		break;
 	default:
 		eggs_reader_fail(r);

@@ -23,7 +23,9 @@
 #define EGGS_LOCK_RANGES_MAX 256U
 #define EGGS_DEPTH_MAX 4096U
 #define EGGS_QUOTAS_MAX 10000U
+#define EGGS_EXCLUDE_MAX 256U
 #define EGGS_PROTOCOL_VERSION 14U
+#define EGGS_SHARED_DOMAINS_LEVEL 2U
 
 struct wire_option_u64 {
 	bool is_some;
@@ -157,6 +159,44 @@ struct wire_block_request_report {
 };
 void wire_put_block_request_report(struct eggs_writer *w, const struct wire_block_request_report *v);
 
+struct wire_write_order {
+	struct wire_block_facts facts;
+	u64 expiry;
+	const u8 *capability;
+};
+void wire_put_write_order(struct eggs_writer *w, const struct wire_write_order *v);
+
+struct wire_list_write_order {
+	const struct wire_write_order *items;
+	u32 count;
+};
+void wire_put_list_write_order(struct eggs_writer *w, const struct wire_list_write_order *v);
+
+struct wire_block_request_write_many {
+	struct wire_list_write_order orders;
+};
+void wire_put_block_request_write_many(struct eggs_writer *w, const struct wire_block_request_write_many *v);
+
+struct wire_block_range {
+	u64 block;
+	u32 page;
+	u32 pages;
+	struct wire_option_u64 checksum;
+};
+void wire_put_block_range(struct eggs_writer *w, const struct wire_block_range *v);
+
+struct wire_list_block_range {
+	const struct wire_block_range *items;
+	u32 count;
+};
+void wire_put_list_block_range(struct eggs_writer *w, const struct wire_list_block_range *v);
+
+struct wire_block_request_read_many {
+	u64 disk_id;
+	struct wire_list_block_range ranges;
+};
+void wire_put_block_request_read_many(struct eggs_writer *w, const struct wire_block_request_read_many *v);
+
 enum {
 	wire_block_request_is_write = 0,
 	wire_block_request_is_read = 1,
@@ -179,6 +219,8 @@ struct wire_block_request {
 		struct wire_block_request_write write;
 		struct wire_block_request_read read;
 		struct wire_block_request_report report;
+		struct wire_block_request_write_many write_many;
+		struct wire_block_request_read_many read_many;
 	};
 };
 void wire_put_block_request(struct eggs_writer *w, const struct wire_block_request *v);
@@ -377,6 +419,11 @@ struct wire_shard_query_test_lock {
 };
 void wire_put_shard_query_test_lock(struct eggs_writer *w, const struct wire_shard_query_test_lock *v);
 
+struct wire_shard_query_forms {
+	u64 dir;
+};
+void wire_put_shard_query_forms(struct eggs_writer *w, const struct wire_shard_query_forms *v);
+
 enum {
 	wire_shard_query_is_lookup = 0,
 	wire_shard_query_is_stat = 1,
@@ -427,6 +474,7 @@ struct wire_shard_query {
 		struct wire_shard_query_get_xattr get_xattr;
 		struct wire_shard_query_list_xattrs list_xattrs;
 		struct wire_shard_query_test_lock test_lock;
+		struct wire_shard_query_forms forms;
 	};
 };
 void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *v);
@@ -991,6 +1039,14 @@ struct wire_end_draft {
 };
 void wire_put_end_draft(struct eggs_writer *w, const struct wire_end_draft *v);
 
+struct wire_restart_extent {
+	u64 file;
+	u64 cookie;
+	u64 offset;
+	struct wire_new_extent extent;
+};
+void wire_put_restart_extent(struct eggs_writer *w, const struct wire_restart_extent *v);
+
 enum {
 	wire_shard_change_is_create_transient = 0,
 	wire_shard_change_is_add_inline = 1,
@@ -1099,6 +1155,7 @@ struct wire_shard_change {
 		struct wire_commit_content commit;
 		struct wire_save_draft save_draft;
 		struct wire_end_draft end_draft;
+		struct wire_restart_extent restart_extent;
 	};
 };
 void wire_put_shard_change(struct eggs_writer *w, const struct wire_shard_change *v);
@@ -1689,6 +1746,44 @@ struct wire_option_new_dentry {
 	struct wire_new_dentry value;
 };
 void wire_get_option_new_dentry(struct eggs_reader *r, struct wire_option_new_dentry *v);
+void wire_get_spread(struct eggs_reader *r, struct wire_spread *v);
+void wire_get_extent_form(struct eggs_reader *r, struct wire_extent_form *v);
+void wire_get_placement_rule(struct eggs_reader *r, struct wire_placement_rule *v);
+
+struct wire_option_scheme {
+	bool is_some;
+	struct wire_scheme value;
+};
+void wire_get_option_scheme(struct eggs_reader *r, struct wire_option_scheme *v);
+
+struct wire_planned_form {
+	struct wire_scheme scheme;
+	struct wire_placement_rule rule;
+	struct wire_option_scheme interim;
+};
+void wire_get_planned_form(struct eggs_reader *r, struct wire_planned_form *v);
+
+struct wire_form_row {
+	u64 extent_bytes_max;
+	struct wire_planned_form hdd;
+	struct wire_planned_form flash;
+};
+void wire_get_form_row(struct eggs_reader *r, struct wire_form_row *v);
+void wire_get_list_form_row(struct eggs_reader *r, struct eggs_list *v);
+
+struct wire_usable_space {
+	u64 writable_bytes;
+	u64 stored_bytes;
+	u64 reserved_bytes;
+	struct wire_option_u32 limit;
+};
+void wire_get_usable_space(struct eggs_reader *r, struct wire_usable_space *v);
+
+struct wire_extent_forms {
+	struct eggs_list rows;
+	struct wire_usable_space space;
+};
+void wire_get_extent_forms(struct eggs_reader *r, struct wire_extent_forms *v);
 
 enum {
 	wire_shard_reply_is_done = 0,
@@ -1766,6 +1861,7 @@ struct wire_shard_reply {
 		struct eggs_list quotas;
 		u64 removed;
 		struct wire_option_new_dentry renamed;
+		struct wire_extent_forms forms;
 	};
 };
 void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v);

@@ -20,18 +20,18 @@ use c_source::{CSource, CodecUse};
 const SENT: &[(&str, &str)] = &[
     ("RegistryRequest", "GetMap"),
     ("RegistryCall", ""),
-    ("BlockRequest", "Read Write Report"),
+    ("BlockRequest", "Read ReadMany Write WriteMany Report"),
     ("ShardRequest", "Query Change Quotas"),
     ("ShardCall", ""),
     (
         "ShardQuery",
-        "Lookup Stat List ReadLink Extents Directory GetXattr ListXattrs TestLock",
+        "Lookup Stat List ReadLink Extents Directory Forms GetXattr ListXattrs TestLock",
     ),
     (
         "ShardChange",
         "AddInline AddHole AddExtent ReplaceBlocks CertifyExtent Publish CreateFile Symlink \
          KeepAlive Abort Unlink HardLink Rename SetAttributes Reserve ReserveName SetXattr \
-         RemoveXattr SetLocks Commit SaveDraft EndDraft",
+         RemoveXattr SetLocks Commit SaveDraft EndDraft RestartExtent",
     ),
     ("ContentChange", "Append AppendTo Extend Replace"),
     ("CdcRequest", "Run"),
@@ -48,7 +48,7 @@ const RECEIVED: &[(&str, &str)] = &[
     (
         "ShardReply",
         "Done Dentry Attributes Listing Target Extents Directory Placed Published Reserved Xattr \
-         Xattrs Committed LockConflict Quotas Removed Renamed",
+         Xattrs Committed LockConflict Quotas Removed Renamed Forms",
     ),
     ("CdcReply", "Done Made"),
     ("CallError", "NotLeader"),
@@ -76,7 +76,8 @@ fn the_kernel_codec_is_current() {
     }
     trace! {
         Urgency FilePlace QueryRoute Replace XattrMode NewTime StorageClass BlockState DiskState ExtentBody
-        Spread Placement SmallFiles RedundancyPolicy EditPolicy DurabilityPolicy Policy LastContent PublishTarget LockKind LockSpace DraftEnding KeepOld
+        Spread Placement SmallFiles RedundancyPolicy EditPolicy DurabilityPolicy Policy
+        LastContent PublishTarget LockKind LockSpace DraftEnding KeepOld
         QuotaRule ContentChange ShardQuery ShardChange ShardRequest ShardCall ShardReply
         CdcOperation CdcRequest CdcReply BlockRequest BlockReply BlockRefusal RegistryRequest
         RegistryCall RegistryReply CallError
@@ -90,8 +91,9 @@ fn the_kernel_codec_is_current() {
         NAME_BYTES_MAX SYMLINK_BYTES_MAX INLINE_BYTES_MAX DATA_BLOCKS_MAX PARITY_BLOCKS_MAX
         STRIPES_MAX BLOCK_BYTES_MAX EXTENT_BYTES_MAX FILE_BYTES_MAX LIST_ENTRIES_MAX XATTRS_MAX
         XATTR_VALUE_BYTES_MAX TAIL_BYTES_MAX DRAFT_RENEW_MS LOCK_RENEW_MS LOCK_RANGES_MAX
-        DEPTH_MAX QUOTAS_MAX PROTOCOL_VERSION
+        DEPTH_MAX QUOTAS_MAX EXCLUDE_MAX PROTOCOL_VERSION
     }
+    source.limit("SHARED_DOMAINS_LEVEL", SHARED_DOMAINS.since.0);
     for (messages, usage) in [(SENT, CodecUse::Put), (RECEIVED, CodecUse::Get)] {
         for (name, _) in messages {
             source.message(name, usage);
