@@ -10,6 +10,8 @@
 
 /* Pages that are read at once. */
 #define BATCH_MAX 512
+/* A file up to this size has its data on one disk by default, so one request gives all of it. */
+#define SMALL_FILE_BYTES_MAX (1 << 20)
 
 /* Reads from @pos on, up to the end of an extent or @end. Returns how far it came. */
 static int read_extent(struct inode *inode, const struct eggsfs_sink *sink, u64 pos, u64 end,
@@ -133,6 +135,15 @@ static int find_extents(struct inode *inode, u64 pos, u64 end)
 	return 0;
 }
 
+/* Linux would begin with a few pages, and then need further requests for the rest. */
+static void expand_to_small_file(struct readahead_control *rac)
+{
+	loff_t size = i_size_read(rac->mapping->host);
+
+	if (size <= SMALL_FILE_BYTES_MAX && !(rac->file && rac->file->f_mode & FMODE_RANDOM))
+		readahead_expand(rac, 0, size);
+}
+
 /*
  * The program goes on, and waits for the pages that it wants. Those that cannot be read are read
  * one by one when they are wanted, and then the program is told what is wrong.
@@ -141,10 +152,13 @@ static void eggsfs_readahead(struct readahead_control *rac)
 {
 	struct inode *inode = rac->mapping->host;
 	unsigned int flags = memalloc_nofs_save();
-	u64 pos = readahead_pos(rac), end = pos + readahead_length(rac);
 	struct batch *batch;
 	struct folio *folio;
+	u64 pos, end;
 
+	expand_to_small_file(rac);
+	pos = readahead_pos(rac);
+	end = pos + readahead_length(rac);
 	for (; pos < end; pos += BATCH_MAX * PAGE_SIZE) {
 		if (find_extents(inode, pos, min_t(u64, end, pos + BATCH_MAX * PAGE_SIZE)))
 			break;
