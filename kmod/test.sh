@@ -157,7 +157,9 @@ start_qemu() {
 if [ -e "$UML/linux" ]; then start_uml; else start_qemu; fi </dev/null >"$WORK/guest.log" 2>&1 &
 check "load the module" guest "echo 'the test begins' >/dev/kmsg; insmod /mnt/work/build/eggsfs.ko"
 check "mount" guest_mount
-for part in ${PARTS:-reading names files hosts quotas identities mounts hostile memory tree network faults failures}; do
+all_parts='reading names files hosts quotas identities mounts hostile memory tree network forms
+	faults failures'
+for part in ${PARTS:-$all_parts}; do
 	echo "-- $part"
 	# shellcheck disable=SC1090
 	. "$here/tests/$part.sh"

@@ -83,7 +83,7 @@ check "an expired lock stops its writer" expired_lock_stops_its_writer
 
 # 16 hosts cannot take extents that need 17 of them.
 no_space() {
-	mkdir "$mount/narrow" && cli policy set /narrow extent 20M=16+16 || return
+	mkdir "$mount/narrow" && cli policy set /narrow extent 20M=16+16 --yes || return
 	local copy="yes | head -c 300000 >narrow/file; echo \$?; ls narrow"
 	guest "sleep 1.1; $copy" >"$WORK/found"
 	(cd "$mount" && bash -c "$copy") >"$WORK/expected" 2>&1
