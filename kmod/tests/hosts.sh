@@ -62,7 +62,8 @@ refuses_rewrites() {
 check "a retention lock refuses to open a file for writing" refuses_rewrites
 revoke() {
 	identity revoke second &&
-		guest 'timeout 60 sh -c "while cat /mnt/second/hosts/f >/dev/null; do sleep 0.2; done" 2>&1 | grep "Permission denied"'
+		guest 'timeout 60 sh -c "while cat /mnt/second/hosts/f >/dev/null; do sleep 0.2; done" 2>/mnt/error
+cat /mnt/error; grep -q "Permission denied" /mnt/error'
 }
 check "a revoked identity gets EACCES" revoke
 check "unmount the second host" guest 'umount /mnt/second/hosts'
