@@ -6,14 +6,26 @@
 #include "codec/erasure.h"
 #include "write/write.h"
 
-/* The layout for so many bytes: as many stripes as fit, cells just large enough. */
+/* The pages of a block if the extent has so many stripes. */
+static u64 pages_with(const struct eggs_new_extent *extent, u32 stripes)
+{
+	return stripes * DIV_ROUND_UP_ULL(extent->size, stripes * extent->data * EGGS_PAGE_BYTES);
+}
+
+/*
+ * The layout for so many bytes: as many stripes as fit, or one less if that saves much padding,
+ * and cells just large enough.
+ */
 static void lay_out(struct eggs_new_extent *extent, u32 stripe_bytes)
 {
-	u64 per_cell;
+	u32 stripes = clamp_t(u64, div_u64(extent->size, stripe_bytes), 1, EGGS_STRIPES_MAX);
+	u64 pages = pages_with(extent, stripes);
+	u64 padding = pages * extent->data * EGGS_PAGE_BYTES - extent->size;
 
-	extent->stripes = clamp_t(u64, div_u64(extent->size, stripe_bytes), 1, EGGS_STRIPES_MAX);
-	per_cell = DIV_ROUND_UP_ULL(extent->size, extent->stripes * extent->data);
-	extent->cell_bytes = round_up(per_cell, EGGS_PAGE_BYTES);
+	if (stripes > 8 && padding * 50 > extent->size && pages_with(extent, stripes - 1) < pages)
+		stripes--;
+	extent->stripes = stripes;
+	extent->cell_bytes = div_u64(pages_with(extent, stripes), stripes) * EGGS_PAGE_BYTES;
 }
 
 static u32 block_pages(const struct eggs_new_extent *extent)

@@ -53,9 +53,8 @@ fn judge_policy(map: &ClusterMap, mut policy: Policy) -> (Policy, Option<String>
         let fits = |plan| {
             let (disks, form, _) = present(plan);
             // Otherwise an extent is safer with one block on each host, and without its last ones.
-            let apart = domains.saturating_sub(form.scheme.data.into());
-            let is_as_safe =
-                usize::from(form.promise().domains) >= apart.min(form.scheme.parity.into());
+            let apart = domains.saturating_sub(form.scheme.data);
+            let is_as_safe = form.promise().domains >= apart.min(form.scheme.parity);
             disks.can_hold(form) && is_as_safe
         };
         if resolve(&shared).all_plans().all(fits) {
