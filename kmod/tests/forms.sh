@@ -62,6 +62,12 @@ has_form() {
 		other_cli cat "$1" | cmp - "$WORK/bytes.${name%.*}"
 }
 
+has_counter() { # NAME VALUE
+	guest "sed -n '/on \/mnt\/other /,\$p' /proc/self/mountstats" >"$WORK/found"
+	cat "$WORK/found"
+	grep -q "$1: $2\$" "$WORK/found"
+}
+
 locate_block() { # PATH INDEX
 	other_cli stat --json "$1" | $tool locate "$2"
 }
@@ -207,7 +213,8 @@ reports_one_block() {
 	local block node
 	read -r block node < <(locate_block "/$1" 2)
 	"$2" "$node" "$block" && mount_other &&
-		count_requests report read_files "$1" && [ "$requests" = 1 ]
+		count_requests report read_files "$1" && [ "$requests" = 1 ] &&
+		has_counter bytes_rebuilt $((43 * 4096)) # a quarter of the file, in whole pages
 }
 check "of the blocks of one disk, only a damaged one is reported" \
 	reports_one_block small/700000.1 damage_block
@@ -218,12 +225,10 @@ reads_without_data_disk() { # kill|pause start|resume
 	local block node result
 	read -r block node < <(locate_block /small/1048576.1 0)
 	mount_other && other_run "$1" "$node" || return
-	read_files small/1048576.1 &&
-		guest "sed -n '/on \/mnt\/other /,\$p' /proc/self/mountstats" >"$WORK/found"
+	read_files small/1048576.1
 	result=$?
-	other_run "$2" "$node" && [ $result = 0 ] && cat "$WORK/found" &&
-		grep -q 'bytes_received: 1048576$' "$WORK/found" &&
-		grep -q 'bytes_rebuilt: 1048576$' "$WORK/found"
+	other_run "$2" "$node" && [ $result = 0 ] && has_counter bytes_received 1048576 &&
+		has_counter bytes_rebuilt 1048576
 }
 check "a small file is read while its host is frozen" reads_without_data_disk pause resume
 check "and while it is dead" reads_without_data_disk kill start
