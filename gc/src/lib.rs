@@ -69,7 +69,7 @@ pub use args::Args;
 pub use cluster::{Cluster, Erasure};
 pub use pass::{PassMemory, PassResult, run_pass as pass};
 pub use repair::{RepairMemory, run_pass as repair_pass};
-pub use repairer::RepairCluster;
+pub use repairer::{Reform, RepairCluster};
 pub use run::main;
 pub use shard_reader::ShardReader;
 pub use stats::{PassStats, RepairStats};

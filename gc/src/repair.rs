@@ -26,7 +26,7 @@ use crate::planning::{
 };
 use crate::quiet::QuietAnswers;
 use crate::repair_limits::RepairSlots;
-use crate::repairer::RepairCluster;
+use crate::repairer::{Reform, RepairCluster};
 use crate::shard_reader::{ExtentPages, InodeList, InodePages, is_outdated};
 use crate::stats::RepairStats;
 
@@ -397,21 +397,23 @@ pub(crate) async fn repair_blocks(
     lost: &[u8],
     stats: &mut RepairStats,
 ) {
+    let mut wanted = None;
     if let Some(cause) = reform_cause(&repairer.map(), extent, lost) {
         match repairer.reform_extent(file, extent, lost, cause).await {
-            Ok(Some(bytes)) => {
+            Ok(Reform::Done { bytes }) => {
                 stats.blocks += lost.len() as u64;
                 stats.bytes += bytes;
                 return;
             }
-            Ok(None) => {}
+            Ok(Reform::Obstructed(plan)) => wanted = Some(plan),
+            Ok(Reform::Pointless) => {}
             // Repair may still help, and it reports what stands in the way.
             Err(error) => tracing::debug!(%file, %error, "cannot give an extent another form"),
         }
     }
     let indexes = next_batch(&repairer.map(), extent, lost);
     let count = |indexes: &[u8]| indexes.len() as u64;
-    let no_room = || explain_no_room(&repairer.map(), extent, lost);
+    let no_room = || explain_no_room(&repairer.map(), extent, lost, wanted);
     if indexes.is_empty() {
         stats.record_wait(count(lost), no_room());
         return;

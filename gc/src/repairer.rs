@@ -10,7 +10,9 @@ use eggs_client::maintenance::{ReformCause, Repaired};
 use eggs_client::{Client, ClientError, FileInDirectory};
 use eggs_proto::block::{BlockReply, BlockRequest, DamagedBlock};
 use eggs_proto::shard::{MarkBlocks, QuietShard, ShardQuery, ShardReply};
-use eggs_proto::{BlockId, ClusterMap, DiskId, Extent, ExtentBlock, InodeId, NodeId, ShardId};
+use eggs_proto::{
+    BlockId, ClusterMap, DiskId, Extent, ExtentBlock, ExtentPlan, InodeId, NodeId, ShardId,
+};
 use tokio::sync::Semaphore;
 
 use crate::control::WorkControl;
@@ -23,6 +25,16 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Extents that get another form at the same time. Each takes four times its size in memory.
 const REFORMS_PARALLEL: usize = 4;
+
+/// What came of the attempt to give an extent another form.
+pub enum Reform {
+    /// Its new blocks have so many bytes.
+    Done { bytes: u64 },
+    /// No other form would help now.
+    Pointless,
+    /// This plan would help, but too few disks take its blocks.
+    Obstructed(ExtentPlan),
+}
 
 pub trait RepairCluster: ShardReader {
     /// The cached cluster map. Its times may be old.
@@ -42,16 +54,16 @@ pub trait RepairCluster: ShardReader {
         indexes: &[u8],
     ) -> Result<Repaired, ClientError>;
 
-    /// Stores an extent anew in the form of its policy, if that helps and fits; see
-    /// [`Maintenance::find_full_form`]. Returns the bytes of its new blocks then.
+    /// Stores an extent anew in the form of its policy, if that helps; see
+    /// [`Maintenance::find_full_form`].
     async fn reform_extent(
         &self,
         _file: InodeId,
         _extent: &Extent,
         _lost: &[u8],
         _cause: ReformCause,
-    ) -> Result<Option<u64>, ClientError> {
-        Ok(None)
+    ) -> Result<Reform, ClientError> {
+        Ok(Reform::Pointless)
     }
 
     /// Learns how many files still have blocks to repair. A file counts once for each lost disk.
@@ -150,19 +162,21 @@ impl RepairCluster for RemoteRepairCluster<'_> {
         extent: &Extent,
         lost: &[u8],
         cause: ReformCause,
-    ) -> Result<Option<u64>, ClientError> {
+    ) -> Result<Reform, ClientError> {
         let maintenance = self.client.maintenance();
         let found = maintenance
             .find_full_form(file, extent, lost, cause)
             .await?;
-        let fits = |(_, it): &(_, _)| conversion_obstacle(&self.client.map(), it).is_none();
-        let Some((dir, outdated)) = found.filter(fits) else {
-            return Ok(None);
+        let Some((dir, outdated)) = found else {
+            return Ok(Reform::Pointless);
         };
+        if conversion_obstacle(&self.client.map(), &outdated).is_some() {
+            return Ok(Reform::Obstructed(outdated.plan));
+        }
         let _memory = self.reforms.acquire().await;
         // The extent may have followed a file that shares it.
         if is_outdated(self, file, &outdated.extent).await {
-            return Ok(Some(0));
+            return Ok(Reform::Done { bytes: 0 });
         }
         let written = outdated.layout().physical_bytes();
         let traffic = 2 * outdated.extent.size + written; // read, written, read back
@@ -170,7 +184,7 @@ impl RepairCluster for RemoteRepairCluster<'_> {
         let owner = FileInDirectory { dir, file };
         Box::pin(maintenance.convert_extent(owner, &outdated)).await?;
         self.work.count_bytes(traffic);
-        Ok(Some(written))
+        Ok(Reform::Done { bytes: written })
     }
 
     fn note_files_left(&self, files: u64) {

@@ -146,9 +146,19 @@ impl DrainNeeds {
         let unfit = forms
             .iter()
             .find(|it| !topology.of_class(class).can_hold(**it));
+        let unfit = unfit.map(|form| format!("too few {class} disks would remain for {form}"));
+        // In another form, all large files are stored anew, and may need more space than now.
+        let (old, new) = (before.plan_largest().form(), kept.plan_largest().form());
+        let content = before.usable_space(&Topology::from_map(map)).stored_bytes;
+        let space = kept.usable_space(&topology);
+        let room = space.stored_bytes + space.writable_bytes + space.reserved_bytes;
+        let too_large = (old != new && content > room).then(|| {
+            let (content, room) = (show_size(content), show_size(room));
+            format!("{content} of files need the form {new}, in which the other disks hold {room}")
+        });
         Ok(Self {
             domains: forms.iter().map(|it| it.domains()).max().unwrap_or(1),
-            objection: unfit.map(|form| format!("too few {class} disks would remain for {form}")),
+            objection: unfit.or(too_large),
         })
     }
 }

@@ -299,7 +299,15 @@ impl ExtentPlan {
         let placement = match self.placement {
             Placement::Hdd | Placement::Flash => class.into(),
             Placement::Ruled(rule) => Placement::Ruled(PlacementRule { class, ..rule }),
+            Placement::Repair(rule) => Placement::Repair(PlacementRule { class, ..rule }),
         };
+        Self { placement, ..self }
+    }
+
+    /// The same form with [`Placement::Repair`].
+    #[must_use]
+    pub const fn for_repair(self) -> Self {
+        let placement = Placement::Repair(self.rule());
         Self { placement, ..self }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use eggs_client::maintenance::OutdatedExtent;
 use eggs_proto::conversion::{ConversionPart, ConversionRequest};
-use eggs_proto::redundancy::Occupancy;
+use eggs_proto::redundancy::{Occupancy, Placement};
 use eggs_proto::{ClusterMap, NodeId, PLACEMENT_SLACK_BYTES, ShardId};
 
 use super::ageing::HEADROOM_PARTS;
@@ -37,7 +37,12 @@ pub fn conversion_obstacle(map: &ClusterMap, outdated: &OutdatedExtent) -> Optio
         ));
     }
     let disks = map.disks.iter().filter(|disk| {
-        let headroom = PLACEMENT_SLACK_BYTES.max(disk.capacity_bytes / HEADROOM_PARTS);
+        let headroom = match plan.placement {
+            Placement::Repair(_) => PLACEMENT_SLACK_BYTES,
+            Placement::Hdd | Placement::Flash | Placement::Ruled(_) => {
+                PLACEMENT_SLACK_BYTES.max(disk.capacity_bytes / HEADROOM_PARTS)
+            }
+        };
         takes_block(disk, class, layout.block_bytes() + headroom)
     });
     let found = Occupancy::empty(form.spread).count_places(disks, needed);

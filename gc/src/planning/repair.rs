@@ -8,8 +8,8 @@ use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::redundancy::{Occupancy, Spread, StoredBlocks};
 use eggs_proto::trouble::RepairWait;
 use eggs_proto::{
-    ClusterMap, DiskId, DiskInfo, DiskState, Extent, ExtentBlock, ExtentBody, FailureDomainId,
-    REPAIR_BLOCKS_MAX, StorageClass,
+    ClusterMap, DiskId, DiskInfo, DiskState, Extent, ExtentBlock, ExtentBody, ExtentPlan,
+    FailureDomainId, REPAIR_BLOCKS_MAX, StorageClass,
 };
 
 /// Silent disks are abandoned only if they make up one failure domain, or at most one in this many.
@@ -60,13 +60,24 @@ pub fn are_too_many_silent(map: &ClusterMap, grace: Duration) -> bool {
     silent > (domains.len() as f64 / SILENT_SHARE_MAX).max(1.0)
 }
 
-/// Tells why [`next_batch`] is empty, or why the shard has found no disk.
-pub fn explain_no_room(map: &ClusterMap, extent: &Extent, lost: &[u8]) -> RepairWait {
+/// Tells why [`next_batch`] is empty, or why the shard has found no disk. `wanted` is another form
+/// that would complete the extent, and does not fit either.
+pub fn explain_no_room(
+    map: &ClusterMap,
+    extent: &Extent,
+    lost: &[u8],
+    wanted: Option<ExtentPlan>,
+) -> RepairWait {
     let ExtentBody::Blocks { class, .. } = &extent.body else {
         return RepairWait::NoSpace;
     };
+    let has_places = |plan: ExtentPlan| {
+        let (form, disks) = (plan.form(), map.disks.iter());
+        let disks = disks.filter(|info| takes_block(info, plan.class(), 0));
+        Occupancy::empty(form.spread).count_places(disks, form.disks()) == form.disks()
+    };
     match count_placeable(map, extent, lost, |info| takes_block(info, *class, 0)) {
-        0 => RepairWait::NoDomain,
+        0 if !wanted.is_some_and(has_places) => RepairWait::NoDomain,
         _ => RepairWait::NoSpace,
     }
 }

@@ -473,6 +473,9 @@ void wire_put_placement(struct eggs_writer *w, const struct wire_placement *v)
 	case wire_placement_is_ruled:
 		wire_put_placement_rule(w, &v->ruled);
 		break;
+	case wire_placement_is_repair:
+		wire_put_placement_rule(w, &v->repair);
+		break;
 	default:
 		w->bad = true;
 	}

@@ -543,12 +543,14 @@ enum {
 	wire_placement_is_hdd = 0,
 	wire_placement_is_flash = 1,
 	wire_placement_is_ruled = 2,
+	wire_placement_is_repair = 3,
 };
 
 struct wire_placement {
 	u32 kind;
 	union {
 		struct wire_placement_rule ruled;
+		struct wire_placement_rule repair;
 	};
 };
 void wire_put_placement(struct eggs_writer *w, const struct wire_placement *v);

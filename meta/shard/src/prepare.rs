@@ -102,21 +102,23 @@ pub(crate) fn choose_disks(
     let rule = extent.placement.to_rule(scheme);
     let (spread, largest) = (rule.spread, rule.largest);
     let form = ExtentForm { scheme, spread };
-    let wanted = match (extent.placement, context.map.level.permits(&SHARED_DOMAINS)) {
-        (Placement::Ruled(_), _) if !form.is_valid() || !largest.is_valid() => {
-            return Err(ExtentProblem::Sizes.into());
-        }
+    if !form.is_valid() || !largest.is_valid() {
+        return Err(ExtentProblem::Sizes.into());
+    }
+    let is_one_host = context.topology.domains() == 1 && context.map.level.permits(&SHARED_DOMAINS);
+    let (form, reserve_for) = match extent.placement {
         // Clients of 0.3.0 could otherwise store no parity in a cluster of one host.
-        (Placement::Hdd | Placement::Flash, true) if context.topology.domains() == 1 => {
+        Placement::Hdd | Placement::Flash if is_one_host => {
             let spread = Spread::PerDomain(scheme.blocks() as u8);
             let form = ExtentForm { scheme, spread };
-            let largest = form;
-            WantedForm { form, largest }
+            (form, Some(form))
         }
-        (Placement::Hdd | Placement::Flash | Placement::Ruled(_), _) => {
-            WantedForm { form, largest }
+        Placement::Repair(_) if context.origin == PeerRole::Server => (form, None),
+        Placement::Hdd | Placement::Flash | Placement::Ruled(_) | Placement::Repair(_) => {
+            (form, Some(largest))
         }
     };
+    let wanted = WantedForm { form, reserve_for };
     let demand = PlacementRequest {
         class: rule.class,
         block_bytes: extent.layout.block_bytes(),

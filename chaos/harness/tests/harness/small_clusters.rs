@@ -182,6 +182,22 @@ fn files_of_an_outage_survive_a_further_host_and_get_their_full_form() -> Result
 }
 
 #[test]
+fn two_hosts_take_files_while_one_is_down_and_health_agrees() -> Result<()> {
+    let cluster = start(2)?;
+    write_set(&cluster, "before")?;
+    cluster.eggsrun(&["kill", "blocks0"])?.ok()?;
+    write_set(&cluster, "during")?;
+    let status = eventually(BOUND, || {
+        let status = cluster.cli(&["status"])?.stdout;
+        ensure!(status.contains("FAILURE_DOMAINS_BELOW_SCHEME"), "{status}");
+        Ok(status)
+    })?;
+    assert!(status.contains("health: degraded"), "{status}");
+    check_set(&cluster, "before")?;
+    check_set(&cluster, "during")
+}
+
+#[test]
 fn writers_go_on_while_all_hosts_restart_in_turn() -> Result<()> {
     let (cluster, is_over) = (start(3)?, AtomicBool::new(false));
     let write = |writer: usize| {

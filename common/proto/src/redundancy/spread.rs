@@ -184,6 +184,9 @@ pub enum Placement {
     Flash,
     /// It needs [`SHARED_DOMAINS`](crate::SHARED_DOMAINS).
     Ruled(PlacementRule),
+    /// The same for an extent that replaces one with lost blocks. If a server asks for it, it may
+    /// take the room that writers leave for repair.
+    Repair(PlacementRule),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -213,7 +216,7 @@ impl Placement {
         let class = match self {
             Self::Hdd => StorageClass::Hdd,
             Self::Flash => StorageClass::Flash,
-            Self::Ruled(rule) => return rule,
+            Self::Ruled(rule) | Self::Repair(rule) => return rule,
         };
         PlacementRule {
             class,

@@ -182,3 +182,37 @@ fn the_data_of_a_small_extent_lies_on_one_disk() {
         assert_eq!(disks.len(), 8);
     }
 }
+
+#[test]
+fn an_interim_extent_stays_in_its_class_while_the_other_seems_complete() {
+    let mut map = cluster_of(&vec![vec![1000; 5]; 5]);
+    for host in map.disks.chunks_mut(5) {
+        host[4].class = StorageClass::Flash;
+    }
+    let planned = RedundancyPolicy::default().forms(&Topology::from_map(&map))[2].hdd;
+    for info in &mut map.disks[..4] {
+        info.state = DiskState::Stale;
+    }
+    let interim = ExtentForm {
+        scheme: planned.interim.unwrap(),
+        spread: Spread::Interim,
+    };
+    let disks = place(&map, interim, 0).unwrap().into_iter().flatten();
+    let classes = Vec::from_iter(disks.map(|it| map.disk(it).unwrap().class));
+    assert_eq!(classes, [StorageClass::Hdd; 4]);
+}
+
+#[test]
+fn repair_may_take_the_room_that_writers_leave() {
+    let mut map = cluster_of(&vec![vec![1000; 6]; 3]);
+    let (form, mut random) = (large_form(&map), PlacementRandom::new(&[3; 32]));
+    fill(&mut map, form, 2 * GIB, &mut random);
+    let topology = Topology::from_map(&map);
+    let demand = PlacementRequest {
+        block_bytes: 2 * GIB,
+        ..demand(&topology)
+    };
+    let reserve_for = None;
+    let placed = place_extent(&map, &demand, WantedForm { form, reserve_for }, &mut random);
+    assert!(placed.unwrap().1.iter().all(Option::is_some));
+}

@@ -37,11 +37,12 @@ pub(crate) struct PlacementRequest<'a> {
     pub(crate) weights: &'a DiskWeights,
 }
 
-/// The form of a new extent, and that of the largest extents of its policy.
+/// The form of a new extent, and the room that it must leave.
 #[derive(Clone, Copy)]
 pub(crate) struct WantedForm {
     pub(crate) form: ExtentForm,
-    pub(crate) largest: ExtentForm,
+    /// The form by which the room for repair is measured. `None` if the extent may take that room.
+    pub(crate) reserve_for: Option<ExtentForm>,
 }
 
 /// Chooses disks for all blocks of a new extent. Blocks without a place get `None` and come last.
@@ -55,7 +56,11 @@ pub(crate) fn place_extent(
         let disks = place_on_class(map, &PlacementRequest { class, ..*demand }, wanted, random)?;
         Ok((class, disks))
     };
-    let is_complete = |disks: &[DiskId]| disks.len() == wanted.form.disks();
+    // An interim extent is meant to lack the failure domain that is away. The other class only
+    // seems to have that one, until its disks are known to be silent, too.
+    let is_complete = |disks: &[DiskId]| {
+        disks.len() == wanted.form.disks() || wanted.form.spread == Spread::Interim
+    };
     let (class, mut disks) = match on_class(demand.class) {
         Ok(asked) if is_complete(&asked.1) => asked,
         asked => match (asked, on_class(demand.class.other())) {
@@ -74,11 +79,11 @@ pub(crate) fn place_extent(
 fn place_on_class(
     map: &ClusterMap,
     demand: &PlacementRequest<'_>,
-    WantedForm { form, largest }: WantedForm,
+    WantedForm { form, reserve_for }: WantedForm,
     random: &mut PlacementRandom,
 ) -> Result<Vec<DiskId>, Refusal> {
     let class = demand.topology.of_class(demand.class);
-    if !class.has_room(form, largest, demand.block_bytes) {
+    if reserve_for.is_some_and(|largest| !class.has_room(form, largest, demand.block_bytes)) {
         return Err(too_few_domains(0, form.disks()));
     }
     let empty = Occupancy::empty(form.spread);
@@ -202,8 +207,8 @@ mod tests {
     }
 
     pub(super) const fn only(form: ExtentForm) -> WantedForm {
-        let largest = form;
-        WantedForm { form, largest }
+        let reserve_for = Some(form);
+        WantedForm { form, reserve_for }
     }
 
     const APART: WantedForm = only(ExtentForm::apart(SCHEME));

@@ -57,9 +57,14 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             None => findings.push(missing_class(*class, root)),
         }
     }
-    // This one names the real scheme, so it takes the place of those that are no worse.
+    // This one knows the real form, so it takes the place of those about the same files, and of
+    // those that are no worse.
     if let Some(of_root) = check_root_form(view) {
-        findings.retain(|it| it.code != BELOW_SCHEME || it.severity > of_root.severity);
+        let plan = view.data.root_policies.plan_largest();
+        let own = SchemeInUse::of_rule(plan.scheme, plan.rule()).map(|it| it.scheme);
+        let has_harder = demands.values().any(|it| Some(it.hardest) != own);
+        findings
+            .retain(|it| it.code != BELOW_SCHEME || (has_harder && it.severity > of_root.severity));
         if !findings.iter().any(|it| it.code == BELOW_SCHEME) {
             findings.push(of_root);
         }

@@ -100,7 +100,7 @@ impl Maintenance<'_> {
         let outdated = OutdatedExtent {
             extent,
             stored,
-            plan,
+            plan: plan.for_repair(),
         };
         Ok(is_wanted.then_some((dir, outdated)))
     }

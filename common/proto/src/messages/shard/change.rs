@@ -147,7 +147,7 @@ impl ShardChange {
     pub fn needs_shared_domains(&self) -> bool {
         use crate::{Policy, redundancy::Placement};
         let placement = self.new_extent().map(|extent| extent.placement);
-        matches!(placement, Some(Placement::Ruled(_)))
+        matches!(placement, Some(Placement::Ruled(_) | Placement::Repair(_)))
             || matches!(
                 self,
                 Self::RestartExtent(_)
