@@ -108,8 +108,8 @@ pub async fn finish_upgrade(
     Ok(UpgradeReport { result, ..report })
 }
 
-/// With [`SHARED_DOMAINS`], EggsFS chooses the schemes unless a policy lists them. So a cluster that
-/// has relied on the old default gets that as its policy.
+/// With [`SHARED_DOMAINS`], EggsFS chooses the schemes unless a policy lists them. So a cluster
+/// that has relied on the old default gets that as its policy.
 async fn keep_default_schemes(client: &Client) -> Result<(), ClientError> {
     let root = client.directory_info(InodeId::ROOT).await?;
     if root

@@ -62,7 +62,8 @@ pub struct CellPosition {
 
 impl ExtentLayout {
     /// The layout for `size` bytes with stripes of about `stripe_bytes`: as many stripes as fit,
-    /// or one less if that saves much padding, and cells just large enough. `size` must be at least 1.
+    /// or one less if that saves much padding, and cells just large enough. `size` must be at
+    /// least 1.
     pub fn for_size(size: u64, scheme: Scheme, stripe_bytes: u32) -> Self {
         let stripes = (size / u64::from(stripe_bytes.max(1))).clamp(1, u64::from(STRIPES_MAX));
         let row_bytes = u64::from(scheme.data.max(1)) * PAGE_BYTES as u64;

@@ -342,8 +342,8 @@ impl ExtentPlan {
 const MIB: u64 = 1 << 20;
 
 impl Default for PolicySet {
-    /// The defaults of 0.3.0. Files of all sizes survive the loss of any four failure domains. Small
-    /// extents are copies on flash. Deleted files can be restored for a day.
+    /// The defaults of 0.3.0. Files of all sizes survive the loss of any four failure domains.
+    /// Small extents are copies on flash. Deleted files can be restored for a day.
     fn default() -> Self {
         let row = |extent_bytes_max, data, parity| ExtentRow {
             extent_bytes_max,

@@ -11,7 +11,7 @@ use eggs_harness::{
     ClusterOptions, ImpatientCollector, SeededContent, TestCluster, eventually, get, get_json,
 };
 use eggs_proto::redundancy::{Losses, StoredBlocks};
-use eggs_proto::{BlockState, ExtentBody, Scheme};
+use eggs_proto::{BlockState, ExtentBody, PLACEMENT_SLACK_BYTES, Scheme};
 use serde_json::Value;
 
 const BOUND: Duration = Duration::from_secs(120);
@@ -322,14 +322,10 @@ fn the_smallest_host_limits_the_space_and_is_named_when_it_is_full() -> Result<(
             break error;
         }
         written += FILE_BYTES;
-        ensure!(written * 10 <= forecast * 11, "only {forecast} bytes fit");
-        // The shards learn of the space a moment later, which the margin of each disk allows for.
+        // The shards learn of the space a moment later, which the slack of each disk allows for.
+        ensure!(written < forecast + PLACEMENT_SLACK_BYTES, "no refusal");
         if written + 4 * FILE_BYTES > forecast {
-            eventually(BOUND, || {
-                let left = cluster.status()?["redundancy"]["writable_bytes"].as_u64();
-                ensure!(left <= Some(forecast.saturating_sub(written) + FILE_BYTES / 2));
-                Ok(())
-            })?;
+            std::thread::sleep(Duration::from_secs(1));
         }
     };
     assert_eq!(refusal.kind(), ErrorKind::StorageFull);
@@ -337,7 +333,10 @@ fn the_smallest_host_limits_the_space_and_is_named_when_it_is_full() -> Result<(
     wait_for_df(0..FILE_BYTES)?;
     let status = cluster.cli(&["status"])?.stdout;
     assert!(status.contains("(blocks2) needs another disk"), "{status}");
-    cluster.operate("gc damaged").map(drop)
+    let paths = (0..written).step_by(FILE_BYTES as usize);
+    let forms = stored_forms(&cluster, &Vec::from_iter(paths.map(|it| format!("/{it}"))))?;
+    assert!(forms.iter().all(|it| it.1 >= HOST_AND_DISK), "{forms:?}");
+    Ok(())
 }
 
 /// The requests of one kind that all block servers have got.

@@ -1,8 +1,8 @@
 //! Forecasts how much can still be written with full redundancy.
 //!
 //! Think of all future extents as one, whose blocks have `x` bytes. A disk can take `x` bytes of
-//! it, and a failure domain `x` for each block that it may hold. The *fill level* is the largest `x`
-//! at which all blocks have a place. The content is `D` times that.
+//! it, and a failure domain `x` for each block that it may hold. The *fill level* is the largest
+//! `x` at which all blocks have a place. The content is `D` times that.
 
 use serde::{Deserialize, Serialize};
 

@@ -4,8 +4,8 @@
 //! after the cluster has lost a host or a disk for good. If the policy leaves the scheme to EggsFS,
 //! the collector stores such an extent anew, in the form that the cluster has now.
 //!
-//! **Invariant:** the new form survives more than the extent does without its lost blocks, unless it
-//! is the form that the extent was meant to have.
+//! **Invariant:** the new form survives more than the extent does without its lost blocks, unless
+//! it is the form that the extent was meant to have.
 
 use eggs_proto::redundancy::StoredBlocks;
 use eggs_proto::shard::FileStage;
