@@ -21,7 +21,7 @@ use crate::cleanup_guard::CleanupGuard;
 use crate::ports::claim_ports;
 use crate::programs::{ProgramOutput, program_dir, run};
 use crate::small_disk::SmallDisk;
-use crate::{eventually, get_json, until};
+use crate::{eventually, get, get_json, until};
 
 /// Longest run of any command, with room for a loaded machine.
 const COMMAND: Duration = Duration::from_secs(900);
@@ -374,6 +374,33 @@ impl TestCluster {
             bail!("/api/v1/status answers {code}: {value}");
         }
         Ok(value)
+    }
+
+    /// How much the metrics with these beginnings grow on all servers during `work`.
+    pub fn count_during(
+        &self,
+        metrics: &[impl AsRef<str>],
+        work: impl FnOnce() -> Result<()>,
+    ) -> Result<u64> {
+        let (_, targets) = get_json(self.http(), "/api/v1/targets")?;
+        let is_wanted = |line: &&str| metrics.iter().any(|name| line.starts_with(name.as_ref()));
+        let read = || {
+            let mut sum = 0;
+            for target in targets.as_array().context("a list of processes")? {
+                let address = target["targets"][0].as_str().context("an address")?;
+                for line in get(address.parse()?, "/metrics")?
+                    .1
+                    .lines()
+                    .filter(is_wanted)
+                {
+                    sum += line.rsplit(' ').next().context("a value")?.parse::<u64>()?;
+                }
+            }
+            anyhow::Ok(sum)
+        };
+        let before = read()?;
+        work()?;
+        Ok(read()? - before)
     }
 
     /// Waits until `eggsrun status` reports a healthy cluster.

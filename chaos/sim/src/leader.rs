@@ -254,15 +254,18 @@ impl World {
         let process = self.processes.get_mut(&node).ok_or(CallError::NotHosted)?;
         let group = self.groups.get(&GroupId::of_shard(shard));
         let store = group.ok_or(CallError::NotHosted)?.known_to(node);
-        let leader = process
-            .memory
-            .leaders
-            .entry(shard)
-            .or_insert_with(|| LeaderMemory {
-                rules: ShardLeader::new(shard, self.random.word()),
+        let leader = process.memory.leaders.entry(shard).or_insert_with(|| {
+            let entropy = self.random.word();
+            let mut rules = ShardLeader::new(shard, entropy);
+            if entropy.is_multiple_of(3) {
+                rules.limit_holders(0);
+            }
+            LeaderMemory {
+                rules,
                 waiting: BTreeMap::new(),
                 proposed: Vec::new(),
-            });
+            }
+        });
         let decided = decide(
             leader,
             self.origin + Duration::from_micros(self.now_us),

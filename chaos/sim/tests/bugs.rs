@@ -127,6 +127,9 @@ bugs! {
     conflicting_lock_granted: ConflictingLockGranted, 120;
     lease_not_awaited: LeaseNotAwaited, 120;
     file_lease_not_awaited: FileLeaseNotAwaited, 600;
+    leased_range_too_wide: LeasedRangeTooWide, 120;
+    shared_lease_not_awaited: SharedLeaseNotAwaited, 600;
+    catalog_lease_not_awaited: CatalogLeaseNotAwaited, 600;
     long_lease_forgotten: LongLeaseForgotten, 300;
     draft_not_recalled: DraftNotRecalled, 120;
     shared_blocks_discarded: SharedBlocksDiscarded, 120;

@@ -1,7 +1,7 @@
 //! Cache of the replies about the inodes of snapshots (ADR 93).
 //!
 //! A frozen inode never changes, so its entries need no lease and never expire. They remain after
-//! the snapshot is deleted, but no path leads to them: the client never caches `.snapshots`.
+//! the snapshot is deleted, but no path leads to them: `.snapshots` needs a lease.
 //!
 //! Repair and conversion do change where content is. So only an open uses a cached layout, and
 //! each layout that a reader fetches replaces it.

@@ -119,6 +119,12 @@ AncestorsNotTraced,
     LeaseNotAwaited,
     /// A change of a file does not wait for the leases of its directory.
     FileLeaseNotAwaited,
+    /// A lease that has no room for all names of a range claims to have them.
+    LeasedRangeTooWide,
+    /// A change does not wait for the lease that untracked holders share.
+    SharedLeaseNotAwaited,
+    /// A snapshot appears or vanishes during a lease of its directory.
+    CatalogLeaseNotAwaited,
     /// A new leader does not wait for the long leases that its predecessor has granted.
     LongLeaseForgotten,
     /// A request does not wait for the owner of a draft.

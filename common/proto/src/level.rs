@@ -107,6 +107,12 @@ pub const SHARED_DOMAINS: Feature = Feature {
     since: FeatureLevel(2),
 };
 
+/// A lease tells any range of its directory's names, and covers `.snapshots` (ADR 127).
+pub const LEASED_RANGES: Feature = Feature {
+    name: "leased ranges",
+    since: FeatureLevel(2),
+};
+
 /// The levels that a program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelRange {

@@ -28,7 +28,7 @@ pub const PAYLOAD_BYTES_MAX: u32 = 100 << 20;
 pub const LIST_ENTRIES_MAX: u32 = 4096;
 /// Longest prefix or lower bound of a sorted listing, in bytes: a path and one more byte.
 pub const SORT_BOUND_BYTES_MAX: usize = 4097;
-/// Most names of a directory that are told with a lease of it.
+/// Most names in the reply to one request for a lease.
 pub const LEASED_NAMES_MAX: u32 = 2048;
 /// A draft that its owner does not renew ends after this time, in milliseconds.
 pub const DRAFT_MS: u64 = 15_000;

@@ -17,6 +17,9 @@ pub(crate) trait PublishedState {
     /// Age of the last message of this leader that a quorum has acknowledged.
     fn quorum_ack_age(&self) -> Option<Duration>;
 
+    /// True if no other replica has a vote.
+    fn is_only_voter(&self, node: NodeId) -> bool;
+
     fn known_leader(&self) -> Option<NodeId> {
         self.leader_and_vote().0
     }
@@ -51,5 +54,12 @@ where
     fn quorum_ack_age(&self) -> Option<Duration> {
         let acked = self.data_metrics().borrow_watched().last_quorum_acked;
         acked.map(|at| at.elapsed())
+    }
+
+    fn is_only_voter(&self, node: NodeId) -> bool {
+        let metrics = self.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let configs = metrics.membership_config.membership().get_joint_config();
+        configs.iter().flatten().eq([&node.get()])
     }
 }

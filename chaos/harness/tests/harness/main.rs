@@ -27,6 +27,7 @@ mod identities;
 mod identity_model;
 mod kept_settings;
 mod large;
+mod lease_budgets;
 mod leases;
 mod leaves_nothing;
 mod lost_quorum;

@@ -5,12 +5,11 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use anyhow::{Context as _, Result, ensure};
 use eggs_client::Client;
-use eggs_harness::{TestCluster, get};
+use eggs_harness::TestCluster;
 use eggs_mirror::{MirrorError, MirrorOptions};
 use eggs_proto::shard::ShardChange;
 use futures::TryStreamExt as _;
 use object_store::{ObjectStore as _, ObjectStoreExt as _};
-use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use crate::mirror_fixture::{run_bash, start_cluster};
@@ -55,45 +54,15 @@ impl CostBench {
         Ok(())
     }
 
-    /// How much the samples with these beginnings grow on all servers during `work`.
-    fn count_during(
-        &self,
-        metrics: &[impl AsRef<str>],
-        work: impl FnOnce() -> Result<()>,
-    ) -> Result<u64> {
-        let targets: Vec<Value> =
-            serde_json::from_str(&get(self.cluster.http(), "/api/v1/targets")?.1)?;
-        let read = || {
-            let mut sum = 0;
-            for target in &targets {
-                let (_, page) = get(
-                    target["targets"][0]
-                        .as_str()
-                        .context("an address")?
-                        .parse()?,
-                    "/metrics",
-                )?;
-                for line in page
-                    .lines()
-                    .filter(|it| metrics.iter().any(|name| it.starts_with(name.as_ref())))
-                {
-                    sum += line.rsplit(' ').next().context("a value")?.parse::<u64>()?;
-                }
-            }
-            anyhow::Ok(sum)
-        };
-        let before = read()?;
-        work()?;
-        Ok(read()? - before)
-    }
-
     fn count_requests(&self, kinds: &[&str], work: impl FnOnce() -> Result<()>) -> Result<u64> {
         let name = |kind| format!("eggs_shard_client_requests_total{{kind=\"{kind}\"");
-        self.count_during(&Vec::from_iter(kinds.iter().map(name)), work)
+        self.cluster
+            .count_during(&Vec::from_iter(kinds.iter().map(name)), work)
     }
 
     fn count_fetched(&self, work: impl FnOnce() -> Result<()>) -> Result<u64> {
-        self.count_during(&["eggs_blocks_read_bytes_total"], work)
+        self.cluster
+            .count_during(&["eggs_blocks_read_bytes_total"], work)
     }
 }
 

@@ -3,10 +3,12 @@
 use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    DirectoryCursor, LeaseDetail, LeaseRequest, LeasedNames, RecallRequest, ShardQuery, ShardReply,
+    DirectoryCursor, HashRange, LeaseDetail, LeaseRequest, RecallRequest, ShardQuery, ShardReply,
     ShardRequest,
 };
-use eggs_proto::{BlockState, ExtentBlock, ExtentBody, GroupId, InodeId, LEASE_MS, ShardId};
+use eggs_proto::{
+    BlockState, ExtentBlock, ExtentBody, GroupId, InodeId, LEASE_MS, NameHash, ShardId,
+};
 
 use super::Act;
 use crate::client::{Failure, Outcome};
@@ -78,28 +80,38 @@ impl Act {
         let (sim, client, dir) = (&self.client.sim, random.word(), self.directory(random));
         let group = GroupId::of_shard(dir.shard());
         let late_commits = || sim.with(|world| world.group(group).late_commits);
-        let (mut known, mut names) = (0, Vec::new());
+        let (mut known, mut told) = (0, Vec::new());
         let recall_owner = (random.below(3) == 0).then_some(client);
         let answers_recalls = random.below(4) > 0;
         for _ in 0..random.between(1, 8) {
             let (asked_us, late) = (sim.now_us(), late_commits());
-            let request = ShardRequest::Lease(LeaseRequest {
+            let mut wanted = LeaseRequest {
                 client,
                 dir,
                 known,
                 names_max: u32::MAX,
                 detail: LeaseDetail::Extents,
                 recall_owner,
-            });
+            };
+            if random.below(2) == 0 {
+                let (hash, parts) = (NameHash(random.word() >> 1), random.between(1, 4) as u32);
+                wanted.detail = LeaseDetail::Range {
+                    hashes: HashRange::part_with(hash, parts),
+                    with_extents: true,
+                };
+                (wanted.known, wanted.names_max) = (0, random.between(1, 5) as u32);
+            }
+            let request = ShardRequest::Lease(wanted);
             let reply = self.client.send(dir.shard(), request, self.deadline_us);
             let ShardReply::Leased(Some(lease)) = reply.await? else {
                 return Ok(());
             };
-            match lease.names {
-                LeasedNames::All(all) => (known, names) = (lease.id, all),
-                LeasedNames::AsKnown => {}
-                LeasedNames::TooMany => return Ok(()),
+            if std::mem::replace(&mut known, lease.id) != lease.id {
+                told.clear();
             }
+            told.extend(lease.names.into_range());
+            let inode = dir.to_catalog();
+            let catalog = self.query(dir, ShardQuery::Stat { inode }).await.ok();
             let mut last_us = asked_us + u64::from(lease.ms) * 1000 - 1;
             let is_long = u64::from(lease.ms) > LEASE_MS;
             // Few long leases would meet a new leader by chance.
@@ -112,7 +124,7 @@ impl Act {
             if let Some(left_us) = last_us.checked_sub(sim.now_us()) {
                 sim.sleep_us(left_us).await;
                 if late_commits() == late {
-                    sim.with(|world| world.watch_leased(dir, &names));
+                    sim.with(|world| world.watch_leased(dir, &told, catalog));
                 }
             }
             if is_long {

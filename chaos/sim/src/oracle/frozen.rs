@@ -51,7 +51,7 @@ impl World {
         })
     }
 
-    /// Checks the first page of `.snapshots`.
+    /// Checks the attributes or the first page of `.snapshots`.
     fn see_catalog(&self, tree: InodeId, answer: &Answer) -> Result<(), String> {
         let all = self.oracle.snapshots.iter();
         let published = all.filter(|(id, known)| id.tree == tree && known.is_published);
@@ -61,6 +61,7 @@ impl World {
                 (entries.iter()).all(|seen| expected.contains(&(&seen.name, seen.dentry.inode)))
                     && (*more || entries.len() == expected.len())
             }
+            Ok(ShardReply::Attributes(found)) => found.size == expected.len() as u64,
             Ok(_) | Err(_) => expected.is_empty(),
         };
         if is_right {

@@ -3,7 +3,7 @@
 use eggs_authorize::QuotaVerdict;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    CommitContent, LeasedName, ShardChange as C, ShardQuery, ShardReply, ShardRequest,
+    CommitContent, HashRange, LeasedName, ShardChange as C, ShardQuery, ShardReply, ShardRequest,
 };
 use eggs_proto::{AccessRight, ClientIdentity, InodeId, Quota, RECALL_MS};
 
@@ -33,16 +33,32 @@ impl World {
         }
     }
 
-    /// A client answers from the names and files of a lease that still lasts.
-    pub(crate) fn watch_leased(&mut self, dir: InodeId, names: &[LeasedName]) {
+    /// A client answers from the names, files and `.snapshots` of a lease that still lasts.
+    pub(crate) fn watch_leased(
+        &mut self,
+        dir: InodeId,
+        ranges: &[(HashRange, Vec<LeasedName>)],
+        catalog: Option<ShardReply>,
+    ) {
         self.coverage.hit("a lease was used");
-        let known = self.oracle.names.directories.get(&dir);
-        let entries = known.into_iter().flat_map(|known| &known.entries);
-        let current = entries.map(|((_, name), inode)| (name, *inode));
-        if !current.eq(names.iter().map(|leased| (&leased.name, leased.inode))) {
-            self.violate(|| format!("{dir} has changed during a lease of {names:?}"));
+        for (hashes, names) in ranges {
+            let known = self.oracle.names.directories.get(&dir);
+            let entries = known.into_iter().flat_map(|known| &known.entries);
+            let entries = entries.filter(|((_, name), _)| hashes.contains(name.hash_in(dir)));
+            let current = entries.map(|((_, name), inode)| (name, *inode));
+            if !current.eq(names.iter().map(|leased| (&leased.name, leased.inode))) {
+                self.violate(|| format!("{dir} differs in {hashes:?} from a lease of {names:?}"));
+            }
         }
-        for told in names.iter().filter_map(|leased| leased.file.as_ref()) {
+        if let Some(told) = catalog {
+            let inode = dir.to_catalog();
+            let current = self.peek(dir.shard(), &ShardQuery::Stat { inode });
+            if current.as_ref() != Ok(&told) {
+                self.violate(|| format!("{told:?} has become {current:?} during a lease"));
+            }
+        }
+        let names = ranges.iter().flat_map(|(_, names)| names);
+        for told in names.filter_map(|leased| leased.file.as_ref()) {
             let inode = told.attributes.inode;
             let current = self.peek(inode.shard(), &ShardQuery::Stat { inode });
             if current != Ok(ShardReply::Attributes(told.attributes)) {

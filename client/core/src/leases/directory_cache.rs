@@ -5,42 +5,42 @@
 //! **Invariant:** the cache returns what the shard would answer. For names in unfinished changes of
 //! this client it returns nothing. Changes that a delegation has queued count as finished.
 
+mod catalog;
+mod demand;
+mod names;
 mod own_changes;
 
+pub(crate) use demand::{NamesOffer, WantedNames};
+pub(crate) use names::NameState;
 pub(crate) use own_changes::{CoveredFile, DirectoryEffect};
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_proto::shard::{Dentry, Lease, LeaseDetail, LeasedFile, LeasedNames, ListEntry};
+use eggs_proto::shard::{
+    Dentry, DirectoryCursor, HashRange, Lease, LeaseDetail, LeasedFile, LeasedName, ListEntry,
+};
 use eggs_proto::{
-    Attributes, Extent, FileTime, InodeId, LEASE_MS, LEASED_NAMES_MAX, LEASES_MAX, Name, ShardId,
-    Time,
+    Attributes, Extent, FileTime, InodeId, LEASE_MS, LEASED_NAMES_MAX, LEASES_MAX, Name, NameHash,
+    ShardId,
 };
 
 use super::file_cache::{CachedFile, FileCache, FileOrigin, UnfinishedChanges};
+use crate::Page;
+use demand::{Miss, NameDemand, PAGE_NAMES_MAX};
+use names::{CachedName, KnownNames, name_key};
 
 /// The client asks for a lease after this many uses of a directory within [`HEAT`].
 const NEEDED_MIN: u32 = 3;
 const HEAT: Duration = Duration::from_secs(1);
-/// The first lease brings the names of a directory only if it has at most so many.
-const FIRST_NAMES_MAX: u32 = 256;
-/// A query costs about as much as so many names in a lease. The client asks for all names again
-/// when its queries have cost as much as that, but not before [`MISSES_MIN`] of them.
-const NAMES_PER_QUERY: u64 = 16;
-const MISSES_MIN: u64 = 8;
-/// The same for files that it opens.
-const OPENS_MIN: u64 = 2;
-/// For how long extents are used. Repair moves blocks without waiting for leases.
-const EXTENTS_FRESH: Duration = Duration::from_secs(10);
 /// The client renews a lease with less remaining time than this.
 const PROLONG: Duration = Duration::from_millis(20);
 /// Pause after the shard refused a lease.
 const REFUSED: Duration = Duration::from_secs(1);
 /// Maximum number of directories, and of names in all of them. Beyond that, idle ones are dropped.
 const DIRECTORIES_MAX: usize = 4096;
-const NAMES_MAX: usize = if cfg!(test) { 6 } else { 1 << 20 };
+const NAMES_MAX: usize = if cfg!(test) { 10 } else { 1 << 20 };
 
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryCache {
@@ -62,6 +62,8 @@ struct CachedDirectory {
     /// Id of the lease, and the logical time since which no other client changed the directory.
     lease: u64,
     since: u64,
+    /// The logical time at which the client has asked for the first reply with this id.
+    first_asked: u64,
     /// End of a delegation to this client; zero without one.
     delegated_until: Duration,
     /// True once the cache has had all names during the delegation. It then needs no lease for
@@ -70,21 +72,17 @@ struct CachedDirectory {
     /// True if this client has made the directory, and is likely to fill it.
     is_own: bool,
     refused_until: Duration,
-    /// True while a request for a lease is in progress.
-    asking: bool,
-    /// True if the leader has recalled the lease that this request may bring.
-    is_recalled: bool,
+    /// The number of requests for a lease that are under way.
+    asking: u32,
+    /// The logical time of the last recall. It also ends the leases that earlier requests bring.
+    recalled: u64,
     attributes: Option<Attributes>,
     /// Number of names, as of the last lease.
     size: u64,
-    /// Lookups and opens that needed a query since the names arrived.
-    misses: u64,
-    opens: u64,
-    /// When the client may ask for extents again.
-    extents_until: Duration,
-    names: HashMap<Name, CachedName>,
-    /// True if the cache has all names of the directory.
-    complete: bool,
+    demand: NameDemand,
+    names: KnownNames,
+    /// The dentry of `.snapshots` under `None`, and the dentries in it.
+    catalog: HashMap<Option<Name>, Dentry>,
     /// Names in unfinished changes of this client.
     changing: HashMap<Name, UnfinishedChanges>,
     /// Number of unfinished changes, and the logical time when the last one ended.
@@ -94,22 +92,6 @@ struct CachedDirectory {
     obscured: u64,
     /// The change time and the modification time after the latest change with a known effect.
     latest: (FileTime, FileTime),
-}
-
-#[derive(Clone, Copy, Debug)]
-struct CachedName {
-    stands: NameState,
-    /// Logical time of the change that set this name; 0 if the shard reported it.
-    ended: u64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NameState {
-    /// An inode, since this timestamp of the shard.
-    Inode(InodeId, Time),
-    Free,
-    /// Unknown; ask the shard.
-    Unknown,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,7 +112,8 @@ pub(crate) enum DirectoryUse<'a> {
     Attributes,
     FileAttributes,
     Lookup(&'a Name),
-    Listing,
+    /// The names after a position.
+    Listing(Option<&'a DirectoryCursor>),
     /// The extents of a cached file.
     Open(InodeId),
 }
@@ -145,17 +128,43 @@ pub(crate) struct KnownContent {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WantedLease {
     pub(crate) query_stamp: QueryStamp,
-    /// Id of the lease that reported the cached names; 0 if the client wants them again.
-    pub(crate) known: u64,
-    pub(crate) names_max: u32,
-    pub(crate) detail: LeaseDetail,
+    /// Id of the lease that the client has.
+    lease: u64,
+    /// `None` for a renewal. That brings the names of a small directory only if they have changed.
+    names: Option<WantedNames>,
+}
+
+impl WantedLease {
+    pub(crate) const fn is_renewal(&self) -> bool {
+        self.lease != 0 && self.names.is_none()
+    }
+
+    /// The fields `known`, `names_max` and `detail` of the request.
+    pub(crate) const fn to_fields(self, offer: NamesOffer) -> (u64, u32, LeaseDetail) {
+        let Some(WantedNames {
+            hashes,
+            with_extents,
+        }) = self.names
+        else {
+            return (self.lease, PAGE_NAMES_MAX, LeaseDetail::Attributes);
+        };
+        let detail = match offer {
+            NamesOffer::Ranges => LeaseDetail::Range {
+                hashes,
+                with_extents,
+            },
+            NamesOffer::Whole if with_extents => LeaseDetail::Extents,
+            NamesOffer::Whole => LeaseDetail::Attributes,
+        };
+        (0, LEASED_NAMES_MAX, detail)
+    }
 }
 
 /// A request for a lease that the client has sent at the time `asked`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SentLeaseRequest {
     pub(crate) dir: InodeId,
-    pub(crate) query_stamp: QueryStamp,
+    pub(crate) wanted: WantedLease,
     pub(crate) asked: Duration,
 }
 
@@ -174,25 +183,30 @@ impl CachedDirectory {
 
     /// Lets the delegation take over from a lease that has told all names.
     fn try_hold(&mut self, now: Duration) {
-        self.is_held |= self.complete && now < self.until.min(self.delegated_until);
+        self.is_held |= self.names.is_complete() && now < self.until.min(self.delegated_until);
     }
 
-    fn is_answered_by_delegation(&self, now: Duration, used: DirectoryUse<'_>) -> bool {
+    fn is_answered_by_delegation(
+        &self,
+        now: Duration,
+        dir: InodeId,
+        used: DirectoryUse<'_>,
+    ) -> bool {
         self.is_held
             && now < self.delegated_until
             && match used {
                 DirectoryUse::Attributes => true,
                 DirectoryUse::Lookup(name) => {
-                    !matches!(self.name_state(name), NameState::Inode(inode, _) if !inode.is_directory())
+                    !matches!(self.name_state(dir, name), NameState::Inode(inode, _) if !inode.is_directory())
                 }
-                DirectoryUse::FileAttributes | DirectoryUse::Listing | DirectoryUse::Open(_) => {
+                DirectoryUse::FileAttributes | DirectoryUse::Listing(_) | DirectoryUse::Open(_) => {
                     false
                 }
             }
     }
 
     fn is_idle(&self, now: Duration) -> bool {
-        !self.is_leased(now) && !self.asking && self.changes == 0
+        !self.is_leased(now) && self.asking == 0 && self.changes == 0
     }
 
     /// Returns true if the answer to this query is still valid, except for changes of this client.
@@ -201,70 +215,124 @@ impl CachedDirectory {
     }
 
     /// What a name refers to, if the lease has not ended.
-    fn name_state(&self, name: &Name) -> NameState {
-        match self.names.get(name) {
+    fn name_state(&self, dir: InodeId, name: &Name) -> NameState {
+        match self.names.state_of(&name_key(dir, name)) {
             _ if self.changing.contains_key(name) => NameState::Unknown,
-            // Leases leave `.snapshots` out, and do not keep it from appearing.
-            entry if name.is_catalog() && entry.is_none_or(|it| it.stands == NameState::Free) => {
-                NameState::Unknown
-            }
-            Some(entry) => entry.stands,
-            None if self.complete => NameState::Free,
-            None => NameState::Unknown,
+            // Listings leave `.snapshots` out.
+            NameState::Free if name.is_catalog() => NameState::Unknown,
+            stands => stands,
         }
     }
 
-    fn has_listing(&self) -> bool {
-        self.changing.is_empty() && self.name_count().is_some()
+    /// Up to `limit` names after a position, if the lease has not ended. `None` unless the cache
+    /// has the next name, or knows that there is none.
+    fn list_names(&self, after: Option<&DirectoryCursor>, limit: usize) -> Option<Page> {
+        self.changing.is_empty().then_some(())?;
+        let last = self.names.end_of_range(first_hash(after))?;
+        let (mut entries, mut more) = (Vec::new(), last != HashRange::ALL.last);
+        let known = self.names.entries_after(after);
+        for ((hash, name), stands) in known.take_while(|((hash, _), _)| *hash <= last) {
+            match stands {
+                NameState::Free => {}
+                NameState::Inode(inode, created) if entries.len() < limit => {
+                    let (hash, name, attributes) = (*hash, name.clone(), None);
+                    let dentry = Dentry {
+                        inode,
+                        created,
+                        attributes,
+                    };
+                    entries.push(ListEntry { hash, name, dentry });
+                }
+                NameState::Inode(..) | NameState::Unknown => {
+                    more = true;
+                    break;
+                }
+            }
+        }
+        (!entries.is_empty() || !more).then_some(Page { entries, more })
     }
 
-    /// Counts a use that the cache cannot answer. Returns what to ask for if all names are worth a
-    /// request by now.
-    fn count_miss(
-        &mut self,
-        now: Duration,
-        used: DirectoryUse<'_>,
-        files: &FileCache,
-    ) -> Option<LeaseDetail> {
+    /// What the cache lacks for a use, even if the lease lasts.
+    fn find_miss(&self, dir: InodeId, used: DirectoryUse<'_>, files: &FileCache) -> Option<Miss> {
         let cached = |inode| {
             files
                 .get(inode)
                 .filter(|it| it.origin.listing == self.since)
         };
-        let queries = self.size / NAMES_PER_QUERY;
-        let wanted = match used {
+        match used {
             DirectoryUse::Attributes | DirectoryUse::FileAttributes => None,
-            DirectoryUse::Listing => (!self.has_listing()).then_some(LeaseDetail::Attributes),
+            DirectoryUse::Listing(after) => {
+                let is_miss = self.changing.is_empty() && self.list_names(after, 1).is_none();
+                is_miss.then_some(Miss::Listing(first_hash(after)))
+            }
             DirectoryUse::Lookup(name) => {
-                let is_miss = match self.name_state(name) {
+                let key = name_key(dir, name);
+                let is_changing = self.changing.contains_key(name);
+                let is_miss = match self.names.state_of(&key) {
+                    _ if is_changing => true,
                     NameState::Inode(inode, _) => !inode.is_directory() && cached(inode).is_none(),
                     NameState::Free => false,
-                    NameState::Unknown => self.lease != 0,
+                    NameState::Unknown => true,
                 };
-                self.misses += u64::from(is_miss);
-                (self.misses >= queries.max(MISSES_MIN)).then_some(LeaseDetail::Attributes)
+                let is_uncovered = self.names.get(&key).is_some_and(|it| it.is_uncovered);
+                // A request for a lease would have to send the queue of a delegation first.
+                let miss = match is_changing || is_uncovered || !self.delegated_until.is_zero() {
+                    true => Miss::Uncovered { is_open: false },
+                    false => Miss::Lookup(key.0),
+                };
+                // The first lease tells whether the directory is large.
+                (is_miss && (self.lease != 0 || self.size > 0)).then_some(miss)
             }
-            DirectoryUse::Open(file) => {
-                self.opens +=
-                    u64::from(cached(file).and_then(|it| known_content(now, it)).is_none());
-                let is_due = self.opens >= queries.max(OPENS_MIN) && now >= self.extents_until;
-                is_due.then_some(LeaseDetail::Extents)
-            }
-        };
-        wanted.filter(|_| self.size <= LEASED_NAMES_MAX.into())
+            DirectoryUse::Open(file) => match cached(file) {
+                Some(file) if file.extents.is_some() => None,
+                Some(file) if !file.is_large && self.delegated_until.is_zero() => {
+                    Some(Miss::Open(file.hash))
+                }
+                Some(_) | None => Some(Miss::Uncovered { is_open: true }),
+            },
+        }
     }
 
-    fn name_count(&self) -> Option<u64> {
-        let mut count = 0;
-        for entry in self.names.values() {
-            match entry.stands {
-                NameState::Inode(..) => count += 1,
-                NameState::Free => {}
-                NameState::Unknown => return None,
+    /// Caches the names of a reply to a request from the logical time `asked`. Returns the files
+    /// whose names this client has not changed meanwhile.
+    fn learn_range(
+        &mut self,
+        dir: InodeId,
+        (hashes, names): (HashRange, Vec<LeasedName>),
+        asked: u64,
+    ) -> Vec<(NameHash, LeasedFile)> {
+        self.names.begin_range(hashes, asked);
+        if hashes == HashRange::ALL {
+            self.demand.restart();
+        }
+        let mut files = Vec::new();
+        for leased in names {
+            let is_changing = self.changing.contains_key(&leased.name);
+            let (hash, stands) = (
+                leased.name.hash_in(dir),
+                NameState::Inode(leased.inode, leased.created),
+            );
+            if let Some(entry) = self.names.learn((hash, leased.name), stands, asked)
+                && !is_changing
+            {
+                entry.is_uncovered = leased.file.is_none();
+                files.extend(leased.file.map(|file| (hash, file)));
             }
         }
-        self.complete.then_some(count)
+        files
     }
+
+    /// Forgets the names, and begins the lease `id` at the logical time `since`.
+    fn restart(&mut self, id: u64, asked: u64, since: u64) {
+        (self.lease, self.first_asked, self.since) = (id, asked, since);
+        self.names.restart(asked);
+        self.demand.restart();
+        self.catalog.clear();
+    }
+}
+
+fn first_hash(after: Option<&DirectoryCursor>) -> NameHash {
+    after.map_or(HashRange::ALL.first, |cursor| cursor.hash)
 }
 
 impl DirectoryCache {
@@ -276,10 +344,11 @@ impl DirectoryCache {
         now: Duration,
         dir: InodeId,
         used: DirectoryUse<'_>,
+        offer: NamesOffer,
     ) -> Option<WantedLease> {
         self.make_room(now, dir);
         let directory = self.directories.entry(dir).or_default();
-        if directory.is_answered_by_delegation(now, used) {
+        if directory.is_answered_by_delegation(now, dir, used) {
             return None;
         }
         self.recent.retain(|(other, _)| *other != dir);
@@ -293,25 +362,27 @@ impl DirectoryCache {
         // A renewal costs no more than the query that it saves.
         let is_worth_it = *times >= NEEDED_MIN || directory.lease != 0 || directory.is_own;
         let is_ending = now + PROLONG >= directory.until;
-        let anew = directory.count_miss(now, used, &self.files);
-        let is_wanted = anew.is_some() || (is_worth_it && is_ending);
-        if !is_wanted || now < directory.refused_until || directory.asking {
+        let miss = directory.find_miss(dir, used, &self.files);
+        let names = miss.and_then(|it| directory.demand.count_miss(now, it, directory.size, offer));
+        // Several threads of a program may each miss another name of a large directory.
+        let is_wanted = match names {
+            Some(names) if names.hashes != HashRange::ALL => true,
+            Some(_) => directory.asking == 0,
+            None => directory.asking == 0 && is_worth_it && is_ending,
+        };
+        if !is_wanted || now < directory.refused_until {
             return None;
         }
-        (directory.asking, directory.is_recalled) = (true, false);
-        if anew == Some(LeaseDetail::Extents) {
-            directory.extents_until = now + EXTENTS_FRESH;
+        directory.asking += 1;
+        if let Some(names) = names {
+            directory.demand.note_request(now, names);
         }
-        let (known, names_max) = match anew {
-            Some(_) => (0, LEASED_NAMES_MAX),
-            None => (directory.lease, FIRST_NAMES_MAX),
-        };
+        let lease = directory.lease;
         self.files.begin_request(dir);
         Some(WantedLease {
             query_stamp: self.query_stamp(),
-            known,
-            names_max,
-            detail: anew.unwrap_or(LeaseDetail::Attributes),
+            lease,
+            names,
         })
     }
 
@@ -331,14 +402,13 @@ impl DirectoryCache {
             let it = self.directories.get_mut(&dir)?;
             let is_due = it.lease != 0 && it.until < now + period / 2 && it.refused_until <= now;
             // A delegated directory would have to send its queued changes first.
-            (is_due && !it.asking && it.delegated_until.is_zero()).then_some(())?;
-            (it.asking, it.is_recalled) = (true, false);
+            (is_due && it.asking == 0 && it.delegated_until.is_zero()).then_some(())?;
+            it.asking += 1;
             self.files.begin_request(dir);
             let wanted = WantedLease {
                 query_stamp,
-                known: it.lease,
-                names_max: FIRST_NAMES_MAX,
-                detail: LeaseDetail::Attributes,
+                lease: it.lease,
+                names: None,
             };
             Some((dir, wanted))
         };
@@ -366,14 +436,17 @@ impl DirectoryCache {
         lease: Option<Lease>,
     ) {
         self.clock += 1;
-        let listing = self.clock;
         let files = self.take_lease(now, sent, lease);
         let origin = FileOrigin {
             dir: sent.dir,
-            listing,
-            asked: sent.asked,
+            listing: self.directories.get(&sent.dir).map_or(0, |it| it.since),
         };
-        self.files.end_request(origin, files);
+        // A page of a large directory may have had no room for further extents.
+        let has_all_extents = sent.wanted.names.is_some_and(|wanted| {
+            let HashRange { first, last } = wanted.hashes;
+            wanted.with_extents && first == last
+        });
+        self.files.end_request(origin, files, has_all_extents);
     }
 
     /// Returns the files of the lease whose names this client has not changed meanwhile.
@@ -382,46 +455,43 @@ impl DirectoryCache {
         now: Duration,
         sent: SentLeaseRequest,
         lease: Option<Lease>,
-    ) -> Vec<LeasedFile> {
-        let (mut files, query_stamp) = (Vec::new(), sent.query_stamp);
+    ) -> Vec<(NameHash, LeasedFile)> {
+        let query_stamp = sent.wanted.query_stamp;
         let Some(directory) = self.directories.get_mut(&sent.dir) else {
-            return files;
+            return Vec::new();
         };
-        directory.asking = false;
+        directory.asking = directory.asking.saturating_sub(1);
         let Some(lease) = lease else {
             directory.refused_until = now + REFUSED;
-            return files;
+            return Vec::new();
         };
-        directory.size = lease.attributes.size;
-        if !directory.is_recalled {
-            directory.until = sent.asked + Duration::from_millis(lease.ms.into());
+        // Replies may overtake each other. One with another id is the later one only if the client
+        // has asked for it after the current lease had arrived.
+        let is_anew = lease.id != directory.lease;
+        let known_since = match is_anew {
+            true => directory.since,
+            false => directory.first_asked,
+        };
+        if query_stamp.0 < known_since {
+            return Vec::new();
         }
-        let told = match lease.names {
-            LeasedNames::AsKnown => None,
-            LeasedNames::All(names) => Some((names, true)),
-            LeasedNames::TooMany => Some((Vec::new(), false)),
-        };
-        let is_anew = told.is_some();
-        if let Some((names, complete)) = told {
-            (directory.lease, directory.since) = (lease.id, self.clock);
-            (directory.complete, directory.misses, directory.opens) = (complete, 0, 0);
-            self.names -= directory.names.len();
-            // Changes of this client since the query may be newer or older than the answer.
-            directory.names.retain(|_, entry| {
-                entry.stands = NameState::Unknown;
-                entry.ended > query_stamp.0
-            });
-            for leased in names {
-                let name = &leased.name;
-                if !directory.names.contains_key(name) && !directory.changing.contains_key(name) {
-                    files.extend(leased.file);
-                }
-                directory.names.entry(leased.name).or_insert(CachedName {
-                    stands: NameState::Inode(leased.inode, leased.created),
-                    ended: 0,
-                });
-            }
-            self.names += directory.names.len();
+        self.names -= directory.names.weight();
+        if is_anew {
+            directory.restart(lease.id, query_stamp.0, self.clock);
+        }
+        let told = lease.names.into_range();
+        let files = told.map(|told| directory.learn_range(sent.dir, told, query_stamp.0));
+        self.names += directory.names.weight();
+        directory.size = lease.attributes.size;
+        if directory.recalled < query_stamp.0 {
+            let until = sent.asked + Duration::from_millis(lease.ms.into());
+            directory.until = if is_anew {
+                until
+            } else {
+                until.max(directory.until)
+            };
+        } else if is_anew {
+            directory.until = Duration::ZERO;
         }
         directory.try_hold(now);
         let told = lease.attributes;
@@ -433,7 +503,7 @@ impl DirectoryCache {
             // The answer may include some changes of this client and not others. But the cache has
             // all names and the latest time, which determine the attributes.
             let (ctime, mtime) = directory.latest.max((told.ctime, told.mtime));
-            directory.name_count().map(|size| Attributes {
+            directory.names.count().map(|size| Attributes {
                 size,
                 mtime,
                 ctime,
@@ -442,46 +512,46 @@ impl DirectoryCache {
         } else {
             None
         };
-        files
+        files.unwrap_or_default()
     }
 
     /// Ends the leases that a leader recalls. The names stay, so a renewal need not repeat them.
     pub(crate) fn end_leases(&mut self, is_recalled: impl Fn(InodeId) -> bool) {
+        self.clock += 1;
         let all = self.directories.iter_mut();
         for (_, directory) in all.filter(|(dir, _)| is_recalled(**dir)) {
-            (directory.until, directory.is_recalled) = (Duration::ZERO, true);
+            (directory.until, directory.recalled) = (Duration::ZERO, self.clock);
         }
     }
 
     pub(crate) fn name_state(&self, now: Duration, dir: InodeId, name: &Name) -> NameState {
+        if let Some(dentry) = self.catalog_dentry(now, dir, name) {
+            return NameState::Inode(dentry.inode, dentry.created);
+        }
         let leased = self.leased_dir(now, dir);
-        leased.map_or(NameState::Unknown, |directory| directory.name_state(name))
+        leased.map_or(NameState::Unknown, |it| it.name_state(dir, name))
     }
 
-    /// Returns all entries of a directory, in the order of listings.
-    pub(crate) fn listing(&self, now: Duration, dir: InodeId) -> Option<Vec<ListEntry>> {
-        let directory = self.leased_dir(now, dir).filter(|it| it.has_listing())?;
-        let entry = |(name, known): (&Name, &CachedName)| match known.stands {
-            NameState::Inode(inode, created) => Some(ListEntry {
-                hash: name.hash_in(dir),
-                name: name.clone(),
-                dentry: Dentry {
-                    inode,
-                    created,
-                    attributes: self.attributes(now, inode),
-                },
-            }),
-            NameState::Free | NameState::Unknown => None,
-        };
-        let mut entries: Vec<_> = directory.names.iter().filter_map(entry).collect();
-        entries.sort_unstable_by(|a, b| (a.hash, &a.name).cmp(&(b.hash, &b.name)));
-        Some(entries)
+    /// Returns up to `limit` entries of a directory after a position, and at least one unless the
+    /// listing ends there.
+    pub(crate) fn list_page(
+        &self,
+        now: Duration,
+        dir: InodeId,
+        after: Option<&DirectoryCursor>,
+        limit: usize,
+    ) -> Option<Page> {
+        let mut page = self.leased_dir(now, dir)?.list_names(after, limit)?;
+        for ListEntry { dentry, .. } in &mut page.entries {
+            dentry.attributes = self.attributes(now, dentry.inode);
+        }
+        Some(page)
     }
 
     /// Returns the directory whose lease covers an inode, or has covered it.
     pub(crate) fn covering_dir(&self, inode: InodeId) -> Option<InodeId> {
         if inode.is_directory() {
-            return Some(inode);
+            return Some(inode.catalog_owner().unwrap_or(inode));
         }
         let origin = self.files.get(inode)?.origin;
         (self.directories.get(&origin.dir)?.since == origin.listing).then_some(origin.dir)
@@ -490,7 +560,8 @@ impl DirectoryCache {
     /// Returns for how long no other client changes a directory or a cached file, even if it
     /// recalls the lease.
     pub(crate) fn lease_left(&self, now: Duration, inode: InodeId) -> Duration {
-        let until = |directory: &CachedDirectory| match inode.is_directory() {
+        let is_delegable = inode.is_directory() && !inode.is_read_only();
+        let until = |directory: &CachedDirectory| match is_delegable {
             true => directory.names_until(),
             false => directory.until,
         };
@@ -503,7 +574,9 @@ impl DirectoryCache {
 
     /// Returns the attributes of an inode, including all finished changes of this client.
     pub(crate) fn attributes(&self, now: Duration, inode: InodeId) -> Option<Attributes> {
-        if inode.is_directory() {
+        if let Some(tree) = inode.catalog_owner() {
+            self.catalog_attributes(now, tree)
+        } else if inode.is_directory() {
             self.leased_dir(now, inode)?.attributes
         } else {
             Some(self.leased_file(now, inode)?.attributes)
@@ -511,23 +584,19 @@ impl DirectoryCache {
     }
 
     pub(crate) fn content(&self, now: Duration, file: InodeId) -> Option<KnownContent> {
-        known_content(now, self.leased_file(now, file)?)
+        known_content(self.leased_file(now, file)?)
+    }
+
+    pub(crate) fn forget_extents(&mut self, file: InodeId) {
+        self.files.forget_extents(file);
     }
 
     /// Returns the files with blocks that followed a file in the last listing of its directory.
     /// They may have changed since.
-    pub(crate) fn following_files(
-        &self,
-        now: Duration,
-        file: InodeId,
-        count: usize,
-    ) -> Vec<KnownContent> {
+    pub(crate) fn following_files(&self, file: InodeId, count: usize) -> Vec<KnownContent> {
         let next = |known: &&CachedFile| self.files.get(known.next?);
         let chain = std::iter::successors(self.files.get(file), next).skip(1);
-        chain
-            .take(count)
-            .filter_map(|it| known_content(now, it))
-            .collect()
+        chain.take(count).filter_map(known_content).collect()
     }
 
     fn leased_dir(&self, now: Duration, dir: InodeId) -> Option<&CachedDirectory> {
@@ -556,13 +625,11 @@ impl DirectoryCache {
         if name.is_catalog() {
             return; // listings must not show it
         }
-        let known = directory.names.get(name);
-        let is_newer = known.is_some_and(|known| known.ended > query_stamp.0);
-        if is_newer || directory.changing.contains_key(name) {
-            return; // this client changed the name after the query
+        if !directory.changing.contains_key(name) {
+            self.names -= directory.names.weight();
+            (directory.names).learn(name_key(dir, name), stands, query_stamp.0);
+            self.names += directory.names.weight();
         }
-        let entry = CachedName { stands, ended: 0 };
-        self.names += usize::from(directory.names.insert(name.clone(), entry).is_none());
     }
 
     /// Caches the attributes that the shard returned for a directory.
@@ -588,25 +655,22 @@ impl DirectoryCache {
             self.directories
                 .retain(|_, directory| !directory.is_idle(now));
             let kept = self.directories.values();
-            self.names = kept.map(|directory| directory.names.len()).sum();
+            self.names = kept.map(|directory| directory.names.weight()).sum();
         }
         if self.names >= NAMES_MAX {
             self.clock += 1;
-            let all = self.directories.values_mut();
-            for directory in all.filter(|directory| !directory.asking) {
-                self.names -= directory.names.len();
-                directory.names = HashMap::new();
+            for directory in self.directories.values_mut() {
                 // The next lease reports the names again. Answers to older queries are ignored.
-                (directory.complete, directory.lease, directory.since) = (false, 0, self.clock);
+                directory.restart(0, self.clock, self.clock);
             }
+            self.names = 0;
         }
     }
 }
 
-fn known_content(now: Duration, file: &CachedFile) -> Option<KnownContent> {
-    let is_fresh = now < file.origin.asked + EXTENTS_FRESH;
+fn known_content(file: &CachedFile) -> Option<KnownContent> {
     Some(KnownContent {
         attributes: file.attributes,
-        extents: file.extents.clone().filter(|_| is_fresh)?,
+        extents: file.extents.clone()?,
     })
 }

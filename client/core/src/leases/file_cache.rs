@@ -1,19 +1,19 @@
 //! Cache of the files that leases of directories cover.
 //!
-//! Pure. An entry counts only while the lease of its directory lasts, and while the names of that
-//! directory come from the same reply. The directory cache checks both.
+//! Pure. An entry counts only while the lease of its directory lasts, and while no other client could
+//! have changed that directory since. The directory cache checks both.
 //!
 //! **Invariant:** an entry comes from the reply to a request for a lease, and this client has not
 //! changed the file since it sent that request. Or it is the result of a change by this client that
 //! overlapped no other.
 
 use crate::memory_cache::bounded_cache;
+use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use eggs_proto::shard::LeasedFile;
-use eggs_proto::{Attributes, Extent, ExtentBody, InodeId};
+use eggs_proto::{Attributes, Extent, ExtentBody, InodeId, NameHash};
 use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
 
@@ -27,8 +27,15 @@ pub(super) struct FileCache {
     files: Cache<InodeId, CachedFile, FileWeighter>,
     /// The unfinished changes of this client, by file.
     changing: HashMap<InodeId, UnfinishedChanges>,
-    /// The files whose changes have ended during a request for a lease, by its directory.
-    spoiled: HashMap<InodeId, HashSet<InodeId>>,
+    /// The requests for leases that are under way, by their directory.
+    requests: HashMap<InodeId, OpenRequests>,
+}
+
+#[derive(Debug, Default)]
+struct OpenRequests {
+    count: u32,
+    /// The files whose changes have ended since the first of them was sent.
+    spoiled: HashSet<InodeId>,
 }
 
 /// The changes of one name or file that this client has sent.
@@ -39,21 +46,24 @@ pub(super) struct UnfinishedChanges {
     pub(super) overlap: bool,
 }
 
-/// The reply that an entry comes from.
-#[derive(Clone, Copy, Debug)]
+/// The lease that an entry comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FileOrigin {
     pub(super) dir: InodeId,
-    /// The logical time of its arrival.
+    /// The logical time at which its first reply has arrived.
     pub(super) listing: u64,
-    /// When the client has asked for it.
-    pub(super) asked: Duration,
 }
 
 #[derive(Debug)]
 pub(super) struct CachedFile {
     pub(super) origin: FileOrigin,
     pub(super) attributes: Attributes,
+    /// The hash of its name.
+    pub(super) hash: NameHash,
+    /// They stay until a reader misses a block. Repair moves blocks without waiting for leases.
     pub(super) extents: Option<Arc<[Extent]>>,
+    /// True if no lease tells its extents, because they are too many.
+    pub(super) is_large: bool,
     /// The next file of the listing whose content is in blocks.
     pub(super) next: Option<InodeId>,
 }
@@ -63,7 +73,7 @@ impl Default for FileCache {
         Self {
             files: bounded_cache(BYTES_MAX / ENTRY_BYTES, BYTES_MAX, FileWeighter),
             changing: HashMap::new(),
-            spoiled: HashMap::new(),
+            requests: HashMap::new(),
         }
     }
 }
@@ -111,40 +121,60 @@ impl FileCache {
                 }
             }
         }
-        for (dir, spoiled) in &mut self.spoiled {
+        for (dir, requests) in &mut self.requests {
             if dir.shard() == file.shard() {
-                spoiled.insert(file);
+                requests.spoiled.insert(file);
             }
         }
     }
 
     /// Registers a request for a lease. [`FileCache::end_request`] must follow.
     pub(super) fn begin_request(&mut self, dir: InodeId) {
-        self.spoiled.entry(dir).or_default();
+        self.requests.entry(dir).or_default().count += 1;
     }
 
-    /// Caches the files of a reply, which are in the order of the listing.
-    pub(super) fn end_request(&mut self, origin: FileOrigin, files: Vec<LeasedFile>) {
-        let Some(spoiled) = self.spoiled.remove(&origin.dir) else {
+    /// Caches the files of a reply, which are in the order of the listing, each after the hash of
+    /// its name. `has_all_extents` says that files without extents are large.
+    pub(super) fn end_request(
+        &mut self,
+        origin: FileOrigin,
+        files: Vec<(NameHash, LeasedFile)>,
+        has_all_extents: bool,
+    ) {
+        let Entry::Occupied(mut open) = self.requests.entry(origin.dir) else {
             return;
         };
-
         let mut next = None;
-        for told in files.into_iter().rev() {
+        for (hash, told) in files.into_iter().rev() {
             let inode = told.attributes.inode;
-            if spoiled.contains(&inode) || self.changing.contains_key(&inode) {
+            if open.get().spoiled.contains(&inode) || self.changing.contains_key(&inode) {
                 continue;
             }
+            let known = self.files.peek(&inode).filter(|it| it.origin == origin);
             let file = CachedFile {
                 origin,
                 attributes: told.attributes,
-                extents: told.extents.map(Arc::from),
+                hash,
+                is_large: known.is_some_and(|it| it.is_large)
+                    || (has_all_extents && told.extents.is_none()),
+                extents: (told.extents.map(Arc::from)).or_else(|| known?.extents.clone()),
                 next,
             };
             if file.attributes.physical_bytes > 0 {
                 next = Some(inode);
             }
-            self.insert_file(file);
+            self.files.insert(inode, file);
+        }
+        open.get_mut().count -= 1;
+        if open.get().count == 0 {
+            open.remove();
+        }
+    }
+
+    /// Drops the extents of a file, because its blocks may have moved.
+    pub(super) fn forget_extents(&mut self, file: InodeId) {
+        if let Some(mut cached) = self.files.get_mut(&file) {
+            cached.extents = None;
         }
     }
 

@@ -101,7 +101,12 @@ impl PendingChange<'_> {
             }
             (_, &ShardReply::Renamed(Some(NewDentry { inode, created }))) => {
                 (stands, effect) = (NameState::Inode(inode, created), Some(created).into());
-                result = self.covered;
+                let hash = self
+                    .scope
+                    .parts
+                    .last()
+                    .and_then(|(dir, names)| Some(names.last()?.hash_in(*dir)));
+                result = (self.covered.zip(hash)).map(|(old, hash)| CoveredFile { hash, ..old });
             }
             (C::SaveDraft(_), ShardReply::Attributes(draft)) => {
                 effect = DirectoryEffect::at(draft.created)
@@ -124,8 +129,9 @@ impl PendingChange<'_> {
                 result = end
                     .new_name
                     .as_ref()
-                    .map(|&EntryName { dir, .. }| CoveredFile {
-                        dir,
+                    .map(|EntryName { dir, name }| CoveredFile {
+                        dir: *dir,
+                        hash: name.hash_in(*dir),
                         since,
                         attributes,
                     });
@@ -160,8 +166,11 @@ impl ChangeScope {
         let (mut file, mut source, mut gone) = (footprint.file, None, RemovedDirectory::None);
         let parts = match (change, footprint.touched, footprint.input) {
             // The cache has had the changes of a batch since they were queued.
-            (C::Delegate(_) | C::Delegation(_) | C::RenewDraft(_), _, _)
-            | (_, Touched::None, _) => Vec::new(),
+            (C::Delegate(_) | C::Delegation(_) | C::RenewDraft(_), _, _) => Vec::new(),
+            (C::UpdateSnapshot(update), _, _) if update.alters_catalog() => {
+                vec![(update.snapshot.tree, Vec::new())]
+            }
+            (_, Touched::None, _) => Vec::new(),
             (
                 C::SaveDraft(_)
                 | C::SetAttributes(_)

@@ -4,14 +4,17 @@ use std::time::Duration;
 
 use eggs_cluster::{Deadline, GroupCall};
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{Dentry, LeaseRequest, ListEntry, ShardCall, ShardReply, ShardRequest};
-use eggs_proto::{Attributes, InodeId, LEASE_MS, Name};
+use eggs_proto::shard::{
+    Dentry, DirectoryCursor, LeaseRequest, ShardCall, ShardReply, ShardRequest,
+};
+use eggs_proto::{Attributes, InodeId, LEASE_MS, LEASED_RANGES, Name};
 use futures::future::BoxFuture;
 
 use super::directory_cache::{
-    DirectoryUse, KnownContent, NameState, QueryStamp, SentLeaseRequest, WantedLease,
+    DirectoryUse, KnownContent, NameState, NamesOffer, QueryStamp, SentLeaseRequest, WantedLease,
 };
 use super::{DirectoryLeases, QueueNeed, boot_time};
+use crate::Page;
 use crate::client::{Client, Inner};
 use crate::raw::QUERY_ATTEMPT;
 
@@ -35,7 +38,11 @@ impl Client {
         let (cache, now) = (&self.inner.leases.0.lock().cache, boot_time());
         match cache.name_state(now, dir, name) {
             NameState::Free if inode.is_none() => cache.lease_left(now, dir),
-            NameState::Inode(known, _) if inode == Some(known) => cache.lease_left(now, dir),
+            // The lease of `.snapshots` may end before a delegation of its directory.
+            NameState::Inode(known, _) if inode == Some(known) => match known.catalog_owner() {
+                Some(_) => cache.lease_left(now, known),
+                None => cache.lease_left(now, dir),
+            },
             NameState::Free | NameState::Inode(..) | NameState::Unknown => Duration::ZERO,
         }
     }
@@ -73,21 +80,27 @@ impl Client {
     pub async fn lease_ahead(&self, dirs: &[InodeId]) {
         if self.inner.places.is_none() {
             self.inner
-                .ensure_leases(dirs, DirectoryUse::Listing, self.deadline())
+                .ensure_leases(dirs, DirectoryUse::Listing(None), self.deadline())
                 .await;
         }
     }
 
-    /// Lists a whole directory by a lease, for a caller that is going to look its names up.
+    /// Like [`Client::list`], but by a lease, for a caller that is going to look the names up.
     ///
-    /// Returns `None` if the directory has more than [`eggs_proto::LEASED_NAMES_MAX`] names, is
-    /// being changed or is read-only; then use [`Client::list`]. Only some entries have attributes.
-    pub async fn list_leased(&self, dir: InodeId) -> Option<Vec<ListEntry>> {
+    /// Returns `None` if the directory is being changed or is read-only; then use [`Client::list`].
+    /// Only some entries have attributes.
+    pub async fn list_leased(
+        &self,
+        dir: InodeId,
+        after: Option<&DirectoryCursor>,
+        limit: u32,
+    ) -> Option<Page> {
         let inner = &self.inner;
         inner
-            .ensure_lease(dir, DirectoryUse::Listing, self.deadline())
+            .ensure_lease(dir, DirectoryUse::Listing(after), self.deadline())
             .await;
-        inner.leases.0.lock().cache.listing(boot_time(), dir)
+        let cache = &inner.leases.0.lock().cache;
+        cache.list_page(boot_time(), dir, after, limit.max(1) as usize)
     }
 }
 
@@ -100,8 +113,11 @@ impl Inner {
         name: &Name,
         deadline: Deadline,
     ) -> Option<Option<Dentry>> {
-        if name.is_catalog() {
-            return None; // no lease covers it, so it does not count as a miss
+        if let Some(tree) = (dir.catalog_owner()).or(name.is_catalog().then_some(dir)) {
+            self.ensure_lease(tree, DirectoryUse::FileAttributes, deadline)
+                .await;
+            let cache = &self.leases.0.lock().cache;
+            return cache.catalog_dentry(boot_time(), dir, name).map(Some);
         }
         self.ensure_lease(dir, DirectoryUse::Lookup(name), deadline)
             .await;
@@ -128,7 +144,7 @@ impl Inner {
         deadline: Deadline,
     ) -> Option<Attributes> {
         let dir = self.leases.0.lock().cache.covering_dir(inode)?;
-        let used = match inode.is_directory() {
+        let used = match inode == dir {
             true => DirectoryUse::Attributes,
             false => DirectoryUse::FileAttributes,
         };
@@ -158,6 +174,7 @@ impl Inner {
         file: InodeId,
         deadline: Deadline,
     ) -> Option<KnownContent> {
+        self.places.is_none().then_some(())?; // a restricted client gets no extents
         let dir = self.leases.0.lock().cache.covering_dir(file)?;
         self.ensure_lease(dir, DirectoryUse::Open(file), deadline)
             .await;
@@ -166,11 +183,19 @@ impl Inner {
 
     /// Returns up to `count` files with blocks that follow a file in the listing of its directory.
     pub(crate) fn following_contents(&self, file: InodeId, count: usize) -> Vec<KnownContent> {
-        self.leases
-            .0
-            .lock()
-            .cache
-            .following_files(boot_time(), file, count)
+        self.leases.0.lock().cache.following_files(file, count)
+    }
+
+    /// Drops the cached extents of a file, because a reader has missed one of its blocks.
+    pub(crate) fn forget_extents(&self, file: InodeId) {
+        self.leases.0.lock().cache.forget_extents(file);
+    }
+
+    fn names_offer(&self) -> NamesOffer {
+        match self.cluster.map().level.permits(&LEASED_RANGES) {
+            true => NamesOffer::Ranges,
+            false => NamesOffer::Whole,
+        }
     }
 
     /// Returns a stamp for a query whose answer goes into the cache. Call this before sending it.
@@ -189,8 +214,13 @@ impl Inner {
         let stands = found.map_or(NameState::Free, |dentry| {
             NameState::Inode(dentry.inode, dentry.created)
         });
-        let cache = &mut self.leases.0.lock().cache;
-        cache.learn_name(boot_time(), dir, name, query_stamp, stands);
+        // A leader of 0.3.0 takes and deletes snapshots without waiting for leases.
+        let covers_catalog = self.names_offer() == NamesOffer::Ranges;
+        let (cache, now) = (&mut self.leases.0.lock().cache, boot_time());
+        cache.learn_name(now, dir, name, query_stamp, stands);
+        if let Some(dentry) = found.filter(|_| covers_catalog) {
+            cache.learn_catalog(now, (dir, name), query_stamp, *dentry);
+        }
     }
 
     /// Caches the attributes that the shard returned for a directory.
@@ -214,13 +244,19 @@ impl Inner {
         deadline: Deadline,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let (asked, mut wanted) = (boot_time(), Vec::new());
+            let (asked, offer, mut wanted) = (boot_time(), self.names_offer(), Vec::new());
             let (client, recall_owner) = {
                 let mut state = self.leases.0.lock();
                 for &dir in dirs.iter().filter(|dir| !dir.is_read_only()) {
-                    wanted.extend(state.cache.record_use(asked, dir, used).map(|it| (dir, it)));
+                    wanted.extend(
+                        state
+                            .cache
+                            .record_use(asked, dir, used, offer)
+                            .map(|it| (dir, it)),
+                    );
                 }
-                if let [(dir, WantedLease { known: 1.., .. })] = wanted[..]
+                if let [(dir, only)] = wanted[..]
+                    && only.is_renewal()
                     && self.places.is_none()
                 {
                     wanted.append(&mut state.cache.join_renewal(asked, dir.shard()));
@@ -233,20 +269,11 @@ impl Inner {
                 )
             };
             let prepare = |(dir, wanted): (InodeId, WantedLease)| {
-                let WantedLease {
-                    query_stamp,
-                    known,
-                    names_max,
-                    detail,
-                } = wanted;
+                let (known, names_max, detail) = wanted.to_fields(offer);
                 let attempt = LeaseAttempt {
                     leases: &self.leases,
                     client,
-                    sent: SentLeaseRequest {
-                        dir,
-                        query_stamp,
-                        asked,
-                    },
+                    sent: SentLeaseRequest { dir, wanted, asked },
                     lease: None,
                 };
                 let request = LeaseRequest {

@@ -5,14 +5,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::time::{Duration, Instant};
 
-use eggs_proto::shard::{Lease, LeasedFile, LeasedName, LeasedNames, Touched};
-use eggs_proto::{Attributes, FileTime, InodeId, InodeKind, Name, ShardId, Time};
+use eggs_proto::shard::{Lease, LeaseDetail, LeasedFile, LeasedName, LeasedNames, Touched};
+use eggs_proto::{Attributes, FileTime, InodeId, InodeKind, Name, NameHash, ShardId, Time};
 use eggs_shard::leader::{ChangeOutcome, LeadershipWindow, Leases, Turn};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::directory_cache::{
-    DirectoryCache, DirectoryUse, NameState, QueryStamp, SentLeaseRequest,
+    DirectoryCache, DirectoryUse, NameState, NamesOffer, QueryStamp, SentLeaseRequest, WantedLease,
 };
 
 const DIR: InodeId = InodeId::ROOT;
@@ -22,6 +22,7 @@ const NAMES: u64 = 7;
 const TOLD_MAX: usize = 5;
 /// How long a leader is certain of its role, in milliseconds.
 const WINDOW_MS: u64 = 400;
+const RANGES: NamesOffer = NamesOffer::Ranges;
 const STEPS: usize = 3000;
 
 type Truth = BTreeMap<Name, (InodeId, Time)>;
@@ -45,8 +46,8 @@ struct LogEntry {
 #[derive(Debug)]
 enum Event {
     Act(usize),
-    LeaseAsked(usize, u64, (QueryStamp, Duration), u64),
-    LeaseTold(usize, u64, (QueryStamp, Duration), Option<Lease>),
+    LeaseAsked(usize, u64, SentLeaseRequest),
+    LeaseTold(usize, u64, SentLeaseRequest, Option<Lease>),
     NameAsked(usize, u64, QueryStamp, Name),
     NameTold(usize, u64, QueryStamp, (Name, NameState)),
     AttributesTold(usize, u64, QueryStamp, Attributes),
@@ -68,6 +69,8 @@ struct Actor {
     busy: bool,
     /// The file that it has last found in its cache.
     last_file: Option<InodeId>,
+    /// Where its listing goes on.
+    cursor: Option<eggs_proto::shard::DirectoryCursor>,
 }
 
 struct World {
@@ -90,6 +93,7 @@ struct World {
     leaders_ms: u64,
     /// One in this many steps of the other clients is a change.
     others_rarely: u32,
+    offer: NamesOffer,
     /// Number of answers from a cache.
     told: usize,
 }
@@ -113,8 +117,16 @@ impl World {
             promised: Duration::ZERO,
             leaders_ms: 0,
             others_rarely: if seed.is_multiple_of(3) { 50 } else { 1500 },
+            offer: if seed.is_multiple_of(7) {
+                NamesOffer::Whole
+            } else {
+                RANGES
+            },
             told: 0,
         };
+        if seed.is_multiple_of(5) {
+            world.leases.limit_holders(1);
+        }
         for who in 0..CLIENTS {
             let client = world.number();
             world.actors.push(Actor {
@@ -170,6 +182,12 @@ impl World {
         }
     }
 
+    fn listing(&self) -> Vec<Name> {
+        let mut names = Vec::from_iter(self.truth.keys().cloned());
+        names.sort_by_key(|name| name.hash_in(DIR));
+        names
+    }
+
     fn draw_name(&mut self) -> Name {
         Name::new(format!("n{}", self.rng.random_range(0..NAMES)).as_bytes()).unwrap()
     }
@@ -179,22 +197,14 @@ impl World {
         self.now = time;
         match self.contents.remove(&number).expect("it was put there") {
             Event::Act(who) => self.act(who),
-            Event::LeaseAsked(who, client, about, known) => {
-                let lease = self.lease(client, known);
-                self.send(Event::LeaseTold(who, client, about, lease));
+            Event::LeaseAsked(who, client, sent) => {
+                let lease = self.lease(client, sent.wanted);
+                self.send(Event::LeaseTold(who, client, sent, lease));
             }
-            Event::LeaseTold(who, client, (query_stamp, asked), lease) => {
+            Event::LeaseTold(who, client, sent, lease) => {
                 let (now, actor) = (self.now, &mut self.actors[who]);
                 if actor.client == client {
-                    actor.known.record_answer(
-                        now,
-                        SentLeaseRequest {
-                            dir: DIR,
-                            query_stamp,
-                            asked,
-                        },
-                        lease,
-                    );
+                    actor.known.record_answer(now, sent, lease);
                 }
             }
             Event::NameAsked(who, client, query_stamp, name) => {
@@ -290,7 +300,8 @@ impl World {
         }
     }
 
-    fn lease(&mut self, client: u64, known: u64) -> Option<Lease> {
+    fn lease(&mut self, client: u64, wanted: WantedLease) -> Option<Lease> {
+        let (known, names_max, detail) = wanted.to_fields(self.offer);
         let left = Duration::from_millis(self.rng.random_range(0..WINDOW_MS));
         self.promised = self.promised.max(self.now + left);
         let window = LeadershipWindow {
@@ -309,7 +320,15 @@ impl World {
         };
         let names = if id == known {
             LeasedNames::AsKnown
-        } else if self.truth.len() <= TOLD_MAX {
+        } else if let LeaseDetail::Range { mut hashes, .. } = detail {
+            let mut names = self.listing();
+            names.retain(|it| hashes.contains(it.hash_in(DIR)));
+            if let Some(next) = names.get(TOLD_MAX) {
+                hashes.last = NameHash(next.hash_in(DIR).0 - 1);
+            }
+            let told = names.iter().take(TOLD_MAX);
+            LeasedNames::Range(hashes, told.map(|it| name((it, &self.truth[it]))).collect())
+        } else if self.truth.len() <= TOLD_MAX.min(names_max as usize) {
             LeasedNames::All(self.truth.iter().map(name).collect())
         } else {
             LeasedNames::TooMany
@@ -378,14 +397,24 @@ impl World {
         if let Some(told) = asked {
             assert_eq!(told, self.attributes(), "client {who} at {now:?}");
         }
+        let after = self.actors[who].cursor.take();
+        let cache = &self.actors[who].known;
+        if let Some(page) = cache.list_page(now, DIR, after.as_ref(), 2) {
+            let mut rest = self.listing();
+            rest.retain(|it| after.as_ref().is_none_or(|at| it.hash_in(DIR) > at.hash));
+            let listed = Vec::from_iter(page.entries.iter().map(|it| it.name.clone()));
+            assert!(rest.starts_with(&listed), "client {who} at {now:?}");
+            assert!(page.more || rest == listed, "client {who} at {now:?}");
+            self.actors[who].cursor = page.cursor().filter(|_| page.more);
+        }
+        let used = match self.rng.random_ratio(1, 5) {
+            true => DirectoryUse::Listing(after.as_ref()),
+            false => DirectoryUse::Lookup(&name),
+        };
         let actor = &mut self.actors[who];
         let client = actor.client;
-        if let Some(wanted) = actor
-            .known
-            .record_use(now, DIR, DirectoryUse::Lookup(&name))
-        {
-            let about = (wanted.query_stamp, now);
-            self.send(Event::LeaseAsked(who, client, about, wanted.known));
+        if let Some(wanted) = actor.known.record_use(now, DIR, used, self.offer) {
+            self.send(Event::LeaseAsked(who, client, sent_at(now, wanted)));
         }
         let actor = &mut self.actors[who];
         if stands == NameState::Unknown {
@@ -441,6 +470,11 @@ fn attributes(inode: InodeId, size: u64, changed: Time) -> Attributes {
     }
 }
 
+const fn sent_at(asked: Duration, wanted: WantedLease) -> SentLeaseRequest {
+    let dir = DIR;
+    SentLeaseRequest { dir, wanted, asked }
+}
+
 fn leased_file(inode: InodeId) -> LeasedFile {
     LeasedFile {
         attributes: attributes(inode, 1, Time(1)),
@@ -468,7 +502,8 @@ fn change_answered_after_a_lease_is_not_cached() {
     let name = Name::new(b"n").unwrap();
     let file = |counter| InodeId::new(InodeKind::File, ShardId(0), counter);
     let begun = known.begin_change(DIR, std::slice::from_ref(&name));
-    let wanted = std::iter::repeat_with(|| known.record_use(now, DIR, DirectoryUse::Attributes));
+    let wanted =
+        std::iter::repeat_with(|| known.record_use(now, DIR, DirectoryUse::Attributes, RANGES));
     let wanted = wanted.take(10).flatten().next().unwrap();
     let leased = LeasedName {
         name: name.clone(),
@@ -483,15 +518,7 @@ fn change_answered_after_a_lease_is_not_cached() {
         names: LeasedNames::All(vec![leased]),
         inherits_from: None,
     };
-    known.record_answer(
-        now,
-        SentLeaseRequest {
-            dir: DIR,
-            query_stamp: wanted.query_stamp,
-            asked: now,
-        },
-        Some(lease),
-    );
+    known.record_answer(now, sent_at(now, wanted), Some(lease));
     assert_eq!(
         known.name_state(now, DIR, &name),
         NameState::Unknown,
@@ -514,7 +541,9 @@ fn lease_does_not_cache_files_that_the_client_changes_meanwhile() {
     let (mut known, now) = (DirectoryCache::default(), Duration::from_secs(1));
     let files = [1, 2, 3, 4].map(|counter| InodeId::new(InodeKind::File, ShardId(0), counter));
     let [changed, changing, first, second] = files;
-    let wanted = known.record_use(now, DIR, DirectoryUse::Listing).unwrap();
+    let wanted = known
+        .record_use(now, DIR, DirectoryUse::Listing(None), RANGES)
+        .unwrap();
     known.begin_file(changed);
     known.end_file(changed, None);
     known.begin_file(changing);
@@ -531,25 +560,19 @@ fn lease_does_not_cache_files_that_the_client_changes_meanwhile() {
         names: LeasedNames::All(files.map(leased).to_vec()),
         inherits_from: None,
     };
-    known.record_answer(
-        now,
-        SentLeaseRequest {
-            dir: DIR,
-            query_stamp: wanted.query_stamp,
-            asked: now,
-        },
-        Some(lease),
-    );
+    known.record_answer(now, sent_at(now, wanted), Some(lease));
     let cached = |known: &DirectoryCache, now| files.map(|it| known.content(now, it).is_some());
     assert_eq!(cached(&known, now), [false, false, true, true]);
-    assert_eq!(known.listing(now, DIR).map(|all| all.len()), Some(4));
     assert_eq!(
-        known.following_files(now, first, 4)[0].attributes.inode,
-        second
+        known
+            .list_page(now, DIR, None, 9)
+            .map(|all| all.entries.len()),
+        Some(4)
     );
+    assert_eq!(known.following_files(first, 4)[0].attributes.inode, second);
     assert_eq!(cached(&known, now + Duration::from_millis(100)), [false; 4]);
     known.begin_file(first);
     known.begin_change(DIR, &[leased(second).name]);
     assert_eq!(cached(&known, now), [false; 4]);
-    assert_eq!(known.listing(now, DIR), None);
+    assert!(known.list_page(now, DIR, None, 9).is_none());
 }

@@ -61,7 +61,8 @@ impl FileLayout {
     }
 
     /// Drops the extent at `offset`.
-    pub(super) fn forget_extent(&self, offset: u64) {
+    pub(super) fn forget_extent(&self, inner: &Inner, offset: u64) {
+        inner.forget_extents(self.source.file);
         let mut known = self.known.lock();
         known.remove(&offset);
     }
@@ -72,6 +73,7 @@ impl FileLayout {
         if !self.is_refresh_due(Instant::now()) {
             return;
         }
+        inner.forget_extents(self.source.file);
         let Some(inner) = inner.shared_handle() else {
             return;
         };

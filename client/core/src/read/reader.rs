@@ -465,7 +465,7 @@ impl FileSource {
                     return Err(self.damage_error(pages.start));
                 }
             }
-            self.layout.forget_extent(extent.offset);
+            self.layout.forget_extent(inner, extent.offset);
             let now = self.layout.extent_at(inner, pages.start, deadline).await?;
             if (now.offset, now.size) != (extent.offset, extent.size) {
                 // An append has merged extents. The pages may lie in several by now.

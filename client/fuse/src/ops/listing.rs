@@ -8,11 +8,9 @@
 
 use std::sync::Arc;
 
-use eggs_client::Page;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::DirectoryCursor;
 use eggs_proto::{InodeId, InodeKind, NameHash};
-use futures::future::OptionFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use crate::file_system::FileSystem;
@@ -100,7 +98,6 @@ impl FileSystem {
         }
     }
 
-    /// The first page is all of a small directory.
     async fn fetch_page(&self, dir: InodeId, cursor: &mut ListingCursor) -> FsResult<()> {
         // Taken first: a file that is queued or shown meanwhile is in one of the two.
         let new_files = self
@@ -109,14 +106,13 @@ impl FileSystem {
             .map_new_files(dir, |name, node| Some((name.clone(), node.attributes()?)));
 
         let from = cursor.after.clone();
-        let leased = OptionFuture::from(from.is_none().then(|| self.mount.client.list_leased(dir)));
-        let page = match leased.await.flatten() {
-            Some(entries) => {
-                self.walks.lease_subdirectories(dir, &entries).await;
-                Page {
-                    entries,
-                    more: false,
+        let leased = self.mount.client.list_leased(dir, from.as_ref(), FETCH);
+        let page = match leased.await {
+            Some(page) => {
+                if from.is_none() {
+                    self.walks.lease_subdirectories(dir, &page.entries).await;
                 }
+                page
             }
             None => self.mount.client.list(dir, from.clone(), FETCH).await?,
         };

@@ -60,7 +60,12 @@ impl PublishedMetrics {
     fn from_raft(raft: &Raft, node: NodeId) -> Self {
         // Read the acknowledgement before the term. An acknowledgement of an earlier term of this
         // leader is valid, too.
-        let acknowledged = raft.quorum_ack_age();
+        let acknowledged = match raft.is_only_voter(node) {
+            // It sends no heartbeats, and is its own quorum. Other voters can elect a leader only
+            // after it has committed their membership, and then an election timeout has to pass.
+            true => Some(Duration::ZERO),
+            false => raft.quorum_ack_age(),
+        };
         Self {
             leads_in: raft.term_led_by(node),
             acknowledged,

@@ -12,8 +12,7 @@ use eggs_machine::Command;
 use eggs_proto::registry::SpaceLevel;
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{
-    AllowLongLeases, LeaseDetail, LeaseRequest, LeasedNames, RecallRequest, ShardChange,
-    ShardReply, Urgency,
+    AllowLongLeases, LeaseRequest, LeasedNames, RecallRequest, ShardChange, ShardReply, Urgency,
 };
 use eggs_proto::{
     CallError, CallResult, LEASE_MS, LEASED_NAMES_MAX, LEASES_MAX, RequestId, ShardId, encode,
@@ -261,11 +260,13 @@ impl ShardService {
                 Ok(_) | Err(CallError::Refused(_)) => None,
                 Err(error) => return Err(error),
             };
-            if let Some(LeasedNames::All(told)) = lease.as_ref().map(|it| &it.names) {
+            if let Some(LeasedNames::All(told) | LeasedNames::Range(_, told)) =
+                lease.as_ref().map(|it| &it.names)
+            {
                 names += told.len();
             }
             leases.push(lease);
-            if names >= LEASED_NAMES_MAX as usize || wanted.detail == LeaseDetail::Extents {
+            if names >= LEASED_NAMES_MAX as usize || wanted.detail.has_extents() {
                 break;
             }
         }

@@ -8,9 +8,7 @@ use eggs_authorize::{AuditLog, QuotaWatch, RetentionWatch};
 use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::{MetaReply, MetaRequest};
-use eggs_proto::shard::{
-    LeaseDetail, QueryRoute, QuietShard, ShardCall, ShardQuery, ShardReply, ShardRequest,
-};
+use eggs_proto::shard::{QueryRoute, QuietShard, ShardCall, ShardQuery, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, decode_request};
 use eggs_raft::Node;
 use eggs_rpc::{ActivityMeter, MetadataOperation, Peer, Reply, Request};
@@ -159,7 +157,7 @@ impl ShardService {
             }
             ShardRequest::Lease(mut wanted) => {
                 if peer.identity.is_some() {
-                    (wanted.detail, wanted.recall_owner) = (LeaseDetail::Attributes, None);
+                    (wanted.detail, wanted.recall_owner) = (wanted.detail.without_extents(), None);
                 }
                 let mut answer = self.grant_lease(call, &wanted).await;
                 if let Ok(ShardReply::Leased(Some(lease))) = &mut answer

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::{
-    Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames, ListEntry, ShardReply,
+    DirectoryCursor, HashRange, Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName,
+    LeasedNames, ListEntry, ShardReply,
 };
-use eggs_proto::{InodeId, InodeKind, LEASE_MS, LEASED_NAMES_MAX, LONG_LEASE_MS};
+use eggs_proto::{InodeId, InodeKind, LEASE_MS, LEASED_NAMES_MAX, LONG_LEASE_MS, NameHash};
 
 use crate::queries;
 use crate::records::InodeRecord;
@@ -40,12 +42,19 @@ pub(crate) fn lease_reply(
     let record = read.directory(wanted.dir)?;
     let inherits_from = record.policies.is_empty().then_some(record.parent);
     let attributes = InodeRecord::Directory(record).attributes(wanted.dir);
-    let names = if wanted.known == id {
-        LeasedNames::AsKnown
-    } else if attributes.size > wanted.names_max.min(LEASED_NAMES_MAX).into() {
-        LeasedNames::TooMany
-    } else {
-        list_names(read, wanted, is_changing)?
+    let limit = wanted.names_max.min(LEASED_NAMES_MAX);
+    let list = |hashes| list_names(read, wanted, hashes, limit, &is_changing);
+    let names = match wanted.detail {
+        _ if wanted.known == id => LeasedNames::AsKnown,
+        LeaseDetail::Range { hashes, .. } => match list(hashes)? {
+            Some((told, names)) => LeasedNames::Range(told, names),
+            None => LeasedNames::TooMany,
+        },
+        _ if attributes.size > limit.into() => LeasedNames::TooMany,
+        LeaseDetail::Attributes | LeaseDetail::Extents => match list(HashRange::ALL)? {
+            Some((HashRange::ALL, names)) => LeasedNames::All(names),
+            Some(_) | None => LeasedNames::TooMany,
+        },
     };
     Ok(ShardReply::Leased(Some(Lease {
         id,
@@ -56,14 +65,27 @@ pub(crate) fn lease_reply(
     })))
 }
 
+/// Returns the names at the beginning of a range, and how far they reach. They end early at
+/// `limit`, and before a name that a transaction has locked. `None` if they reach nowhere.
 fn list_names(
     read: StateReader<'_>,
     wanted: &LeaseRequest,
+    mut hashes: HashRange,
+    limit: u32,
     is_changing: impl Fn(InodeId) -> bool,
-) -> OpResult<LeasedNames> {
-    let page = queries::list::read_page(read, wanted.dir, None, LEASED_NAMES_MAX)?;
-    if page.more {
-        return Ok(LeasedNames::TooMany); // it ends before a name that a transaction has locked
+) -> OpResult<Option<(HashRange, Vec<LeasedName>)>> {
+    let (hash, name) = (hashes.first, None);
+    let from = DirectoryCursor { hash, name };
+    let mut page =
+        queries::list::read_page_until(read, wanted.dir, Some(&from), hashes.last, limit)?;
+    if page.more && !planted(Bug::LeasedRangeTooWide) {
+        // The next name may have the hash of the last one.
+        let open = page.entries.last().map(|it| it.hash);
+        let Some(open) = open.filter(|open| *open > hashes.first) else {
+            return Ok(None);
+        };
+        hashes.last = NameHash(open.0 - 1);
+        page.entries.retain(|it| it.hash < open);
     }
     let mut names = Vec::with_capacity(page.entries.len());
     for ListEntry { name, dentry, .. } in page.entries {
@@ -89,10 +111,10 @@ fn list_names(
             file,
         });
     }
-    if wanted.detail == LeaseDetail::Extents {
+    if wanted.detail.has_extents() {
         add_extents(read, &mut names)?;
     }
-    Ok(LeasedNames::All(names))
+    Ok(Some((hashes, names)))
 }
 
 fn add_extents(read: StateReader<'_>, names: &mut [LeasedName]) -> OpResult<()> {

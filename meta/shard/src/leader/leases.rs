@@ -8,6 +8,10 @@
 //! directory warns the next leader. The leader recalls a long lease instead of waiting for its end.
 //! See [Gray and Cheriton, 1989](https://doi.org/10.1145/74850.74870).
 //!
+//! The leader tracks a limited number of holders for each directory. All others share one lease,
+//! which it cannot recall. So any number of clients may hold a lease, and a change waits for at
+//! most one long lease.
+//!
 //! The module does no I/O. The caller passes the time and does the waiting.
 //!
 //! **Invariant:** while a lease lasts, the leader proposes changes of the directory only for the
@@ -17,6 +21,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::Touched;
 use eggs_proto::{CallError, CallResult, InodeId};
 
@@ -24,14 +29,12 @@ use super::grant::{LEASE_MAX, LONG_LEASE};
 
 /// The largest number of directories with leases in one shard. Further requests get none.
 const DIRECTORIES_MAX: usize = 4096;
-/// The largest number of clients with a lease of the same directory.
-const HOLDERS_MAX: usize = 32;
-/// So many of them may have a long one. Further clients take turns with ordinary leases.
-const LONG_HOLDERS_MAX: usize = 16;
+/// The leader tracks so many holders of a directory. Further ones share a lease.
+const HOLDERS_MAX: usize = 128;
 /// A directory is worth a record of long leases once clients have asked for so many leases.
 const REQUESTS_PER_RECORD: u32 = 3;
 /// After a change had to wait for leases of a directory, the leader grants none for this time. The
-/// time doubles with each wait in a row.
+/// time doubles with each wait in a row. A row ends when leases have lasted this long again.
 const QUIET_MIN: Duration = Duration::from_secs(5);
 const QUIET_MAX: Duration = Duration::from_secs(600);
 
@@ -47,11 +50,18 @@ pub struct Leases {
     /// Set while the outcome of a change is unknown. The leader knows it once a change with at
     /// least this number is applied.
     undecided: Option<u64>,
+    /// Replaces [`HOLDERS_MAX`].
+    holders_max: Option<usize>,
 }
 
 #[derive(Debug, Default)]
 struct LeasedDirectory {
     leases: Vec<ClientLease>,
+    /// The number that each new lease gets, until anyone changes the directory. So a holder that
+    /// the leader has forgotten, or has never tracked, can keep its cache.
+    number: Option<u64>,
+    /// The end of the lease that untracked holders share.
+    shared_until: Option<Instant>,
     /// The clients with a pending change of the directory.
     changing: Vec<u64>,
     /// The start of the last wait for leases, and the number of waits in a row.
@@ -123,7 +133,12 @@ impl LeasedDirectory {
         let quiet = self
             .waited
             .is_none_or(|(since, times)| quiet_until(since, times) <= now);
-        self.changing.is_empty() && quiet && self.leases.iter().all(|lease| lease.until <= now)
+        let mut ends = self
+            .leases
+            .iter()
+            .map(|it| it.until)
+            .chain(self.shared_until);
+        self.changing.is_empty() && quiet && ends.all(|until| until <= now)
     }
 }
 
@@ -133,6 +148,12 @@ fn quiet_until(since: Instant, times: u32) -> Instant {
 }
 
 impl Leases {
+    /// Tracks only so many holders of a directory. With a small number, a simulation of few clients
+    /// meets shared leases.
+    pub const fn limit_holders(&mut self, most: usize) {
+        self.holders_max = Some(most);
+    }
+
     /// Begins a change. From now on, only `client` can get a lease of the directories that the
     /// change may alter. [`Leases::recall_long`] tells when the caller may propose the change.
     pub fn begin_change(&mut self, now: Instant, client: u64, touched: Touched) -> Turn {
@@ -198,6 +219,7 @@ impl Leases {
             self.epoch = leader.epoch;
             for directory in self.directories.values_mut() {
                 directory.leases.iter_mut().for_each(|it| it.last = true);
+                directory.number = None;
             }
         }
         if self.any > 0 || self.undecided.is_some() || leader.until <= now {
@@ -217,7 +239,13 @@ impl Leases {
         if is_quiet || directory.changing.iter().any(|other| *other != client) {
             return None;
         }
-        let until = leader.until;
+        let (until, holders_max) = (leader.until, self.holders_max.unwrap_or(HOLDERS_MAX));
+        // A lease during a change of its own holder gets a number that no other holder has.
+        let is_steady = directory.changing.is_empty();
+        let id = match is_steady {
+            true => *directory.number.get_or_insert(id),
+            false => id,
+        };
         let held = directory.leases.iter_mut().find(|h| h.client == client);
         if let Some(held) = held {
             if held.last {
@@ -226,11 +254,13 @@ impl Leases {
             held.until = held.until.max(until);
             return Some(held.id);
         }
-        if directory.leases.len() >= HOLDERS_MAX {
+        if directory.leases.len() >= holders_max {
             directory.leases.retain(|lease| lease.until > now);
-            if directory.leases.len() >= HOLDERS_MAX {
-                return None;
-            }
+        }
+        if directory.leases.len() >= holders_max {
+            is_steady.then_some(())?; // its own change would wait for the shared lease
+            directory.shared_until = directory.shared_until.max(Some(until));
+            return Some(id);
         }
         directory.leases.push(ClientLease {
             client,
@@ -244,18 +274,17 @@ impl Leases {
 
     /// Turns a lease that was just granted into a long one. Returns false if it stays as it is.
     pub fn make_long(&mut self, now: Instant, client: u64, dir: InodeId, owner: u64) -> bool {
-        let Some(directory) = self.directories.get_mut(&dir) else {
+        // A change under way may end the record of long leases sooner than this lease.
+        let directory = self.directories.get_mut(&dir);
+        let Some(directory) = directory.filter(|it| it.changing.is_empty()) else {
             return false;
         };
-        let is_long = |lease: &&ClientLease| lease.recall_owner.is_some() && lease.until > now;
-        let others = directory.leases.iter().filter(|it| it.client != client);
-        // A change under way may end the record of long leases sooner than this lease.
-        if !directory.changing.is_empty() || others.filter(is_long).count() >= LONG_HOLDERS_MAX {
-            return false;
+        let until = now + LONG_LEASE;
+        match directory.leases.iter_mut().find(|it| it.client == client) {
+            Some(held) => (held.until, held.recall_owner) = (until, Some(owner)),
+            None => directory.shared_until = Some(until),
         }
-        let held = directory.leases.iter_mut().find(|it| it.client == client);
-        held.map(|held| (held.until, held.recall_owner) = (now + LONG_LEASE, Some(owner)))
-            .is_some()
+        true
     }
 
     /// Counts a request that a long lease could have saved. Returns true if the directory is worth
@@ -286,6 +315,8 @@ impl Leases {
                 }
                 until = until.max(Some(lease.until));
             }
+            let is_awaited = |end: &Instant| *end > now && !planted(Bug::SharedLeaseNotAwaited);
+            until = until.max(directory.shared_until.filter(is_awaited));
         };
         if turn.touched == Touched::Any {
             self.directories
@@ -315,13 +346,15 @@ fn end_others(directory: &mut LeasedDirectory, now: Instant, client: u64) {
         .retain(|lease| lease.client == client || lease.until > now);
     let others = directory.leases.iter_mut();
     let others = others.filter(|lease| lease.client != client);
-    let mut is_first = false;
+    let is_shared = directory.shared_until.is_some_and(|until| until > now);
+    let mut is_first = directory.number.take().is_some() && is_shared;
     for lease in others {
         is_first |= !lease.last;
         lease.last = true;
     }
     if is_first {
-        let times = directory.waited.map_or(0, |(_, times)| times);
+        let is_in_a_row = |(since, times): &(_, _)| now < quiet_until(*since, *times) + QUIET_MIN;
+        let times = (directory.waited.filter(is_in_a_row)).map_or(0, |(_, times)| times);
         directory.waited = Some((now, times.saturating_add(1)));
     }
 }
@@ -434,9 +467,37 @@ mod tests {
         table.now += Duration::from_millis(400);
         assert!(table.grant(1, dir(1 << 20)).is_some());
         assert_eq!(table.leases.directories.len(), 1);
-        for client in 2..=HOLDERS_MAX as u64 {
-            assert!(table.grant(client, dir(1 << 20)).is_some());
+    }
+
+    #[test]
+    fn a_thousand_holders_keep_their_number_and_delay_a_change_by_one_long_lease() {
+        let mut table = Table::new();
+        let number = table.grant(1, DIR);
+        for _ in 0..3 {
+            table.now += LONG_LEASE;
+            for client in (1..=1000).rev() {
+                assert_eq!(table.grant(client, DIR), number);
+                assert!(table.leases.make_long(table.now, client, DIR, client));
+            }
         }
-        assert_eq!(table.grant(99, dir(1 << 20)), None);
+        assert_eq!(table.leases.directories[&DIR].leases.len(), HOLDERS_MAX);
+        let (turn, _) = table.begin(2000);
+        let until = table.leases.recall_long(table.now, &turn, |_, _| true);
+        assert_eq!(until, Some(table.now + LONG_LEASE), "all have answered");
+        assert_eq!(table.grant(1, DIR), None);
+        table.now += LONG_LEASE;
+        (table.leases).end_change(table.now, turn, ChangeOutcome::Applied);
+        assert_ne!(table.grant(2, DIR).unwrap(), number.unwrap());
+    }
+
+    #[test]
+    fn rare_changes_do_not_lengthen_the_time_without_leases() {
+        let mut table = Table::new();
+        for _ in 0..10 {
+            assert!(table.grant(1, DIR).is_some());
+            let (turn, _) = table.begin(2);
+            (table.leases).end_change(table.now, turn, ChangeOutcome::Applied);
+            table.now += 2 * QUIET_MIN;
+        }
     }
 }

@@ -106,6 +106,11 @@ impl ShardLeader {
         }
     }
 
+    /// See [`Leases::limit_holders`].
+    pub const fn limit_holders(&mut self, most: usize) {
+        self.leases.limit_holders(most);
+    }
+
     /// Decides whether a request still waits. `store` must contain all finished changes. Only a
     /// change of a file and a request that has met a draft read it.
     pub fn step_request(

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
@@ -186,6 +187,10 @@ impl PendingRequest {
             delegated = Touched::One(settle.dir); // the holder has to learn that it has moved
         } else if let C::Delegation(batch) = change {
             news = (batch.stage == DelegationStage::End).then_some(DraftNews::Left(batch.holder));
+        } else if let C::UpdateSnapshot(update) = change {
+            if update.alters_catalog() && !planted(Bug::CatalogLeaseNotAwaited) {
+                touched = Touched::One(update.snapshot.tree);
+            }
         } else if let C::DestroyTransient(expired) = change
             && let Some(terms) = draft_terms(shard, store, expired.file)?
         {

@@ -4,8 +4,8 @@
 //! it is refused as `Locked`. So no reader sees half of a rename.
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::InodeId;
 use eggs_proto::shard::{Dentry, DirectoryCursor, ListEntry, ShardReply};
+use eggs_proto::{InodeId, NameHash};
 
 use super::page::ReplyPage;
 use crate::keys;
@@ -37,6 +37,17 @@ pub(crate) fn read_page(
     after: Option<&DirectoryCursor>,
     limit: u32,
 ) -> OpResult<ReplyPage<ListEntry>> {
+    read_page_until(read, dir, after, NameHash(u64::MAX), limit)
+}
+
+/// Like [`read_page`], as if the directory had no hash beyond `last`.
+pub(crate) fn read_page_until(
+    read: StateReader<'_>,
+    dir: InodeId,
+    after: Option<&DirectoryCursor>,
+    last: NameHash,
+    limit: u32,
+) -> OpResult<ReplyPage<ListEntry>> {
     read.directory(dir)?;
     let from = match after {
         None => keys::inode(dir).to_vec(),
@@ -54,6 +65,9 @@ pub(crate) fn read_page(
             return Ok(std::ops::ControlFlow::Continue(()));
         }
         let (_, hash, name) = keys::parse_dentry(key)?;
+        if hash > last {
+            return Ok(std::ops::ControlFlow::Break(()));
+        }
         let record: DentryRecord = from_bytes(value)?;
         let inode = match record.visible_inode() {
             Ok(Some(inode)) => inode,

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use eggs_proto::{Attributes, FileTime, InodeId, Name, Time};
+use eggs_proto::{Attributes, FileTime, InodeId, Name, NameHash, Time};
 
 use super::{
-    CachedDirectory, CachedFile, CachedName, DirectoryCache, FileOrigin, NameState, QueryStamp,
-    RemovedDirectory,
+    CachedDirectory, CachedFile, CachedName, DirectoryCache, FileOrigin, KnownNames, NameState,
+    QueryStamp, RemovedDirectory, name_key,
 };
 
 /// What a change has done to the attributes of its directory, apart from the number of names.
@@ -44,6 +44,8 @@ pub(crate) struct CoveredFile {
     pub(crate) dir: InodeId,
     pub(crate) since: QueryStamp,
     pub(crate) attributes: Attributes,
+    /// The hash of its name.
+    pub(crate) hash: NameHash,
 }
 
 impl CachedDirectory {
@@ -81,8 +83,10 @@ impl CachedDirectory {
 impl DirectoryCache {
     /// What the cache has of a file that this client is about to change.
     pub(crate) fn covered_file(&mut self, file: InodeId) -> Option<CoveredFile> {
+        let cached = self.files.get(file)?;
         Some(CoveredFile {
-            attributes: self.files.get(file)?.attributes,
+            attributes: cached.attributes,
+            hash: cached.hash,
             dir: self.covering_dir(file)?,
             since: self.query_stamp(),
         })
@@ -90,7 +94,7 @@ impl DirectoryCache {
 
     /// The inode of a name, if the lease of its directory is not interrupted.
     pub(crate) fn last_inode(&self, dir: InodeId, name: &Name) -> Option<InodeId> {
-        let NameState::Inode(inode, _) = self.directories.get(&dir)?.name_state(name) else {
+        let NameState::Inode(inode, _) = self.directories.get(&dir)?.name_state(dir, name) else {
             return None;
         };
         Some(inode)
@@ -108,17 +112,19 @@ impl DirectoryCache {
                  dir,
                  since,
                  attributes,
+                 hash,
              }| {
                 let directory = self.directories.get(&dir)?;
                 let origin = FileOrigin {
                     dir,
                     listing: directory.since,
-                    asked: Duration::ZERO,
                 };
                 (directory.lease != 0 && directory.since < since.0).then_some(CachedFile {
                     origin,
                     attributes,
+                    hash,
                     extents: None,
+                    is_large: false,
                     next: None,
                 })
             },
@@ -141,10 +147,12 @@ impl DirectoryCache {
                 .map_or(Duration::ZERO, |it| it.delegated_until),
             is_held: true,
             is_own: true,
-            complete: true,
+            names: KnownNames::of_empty_directory(),
             attributes: Some(attributes),
             ..CachedDirectory::default()
         };
+        self.forget_dir(attributes.inode);
+        self.names += directory.names.weight();
         self.directories.insert(attributes.inode, directory);
     }
 
@@ -161,8 +169,9 @@ impl DirectoryCache {
         let query_stamp = self.query_stamp();
         let directory = self.directories.entry(dir).or_default();
         directory.changes += 1;
+        directory.catalog.clear();
         for name in names {
-            if let NameState::Inode(inode, _) = directory.name_state(name) {
+            if let NameState::Inode(inode, _) = directory.name_state(dir, name) {
                 self.files.forget_file(inode);
             }
             let changing = directory.changing.entry(name.clone()).or_default();
@@ -210,20 +219,11 @@ impl DirectoryCache {
                     directory.changing.remove(name);
                 }
             }
-            let before = match directory
-                .names
-                .insert(name.clone(), CachedName { stands, ended })
-            {
-                Some(before) => before.stands,
-                None => {
-                    self.names += 1;
-                    if directory.complete {
-                        NameState::Free
-                    } else {
-                        NameState::Unknown
-                    }
-                }
-            };
+            let key = name_key(dir, name);
+            let before = directory.names.state_of(&key);
+            self.names -= directory.names.weight();
+            directory.names.insert(key, CachedName::new(stands, ended));
+            self.names += directory.names.weight();
             size = match (before, stands) {
                 (NameState::Free, NameState::Inode(..)) => size.map(|size| size + 1),
                 (NameState::Inode(..), NameState::Free) => size.map(|size| size.saturating_sub(1)),
@@ -251,7 +251,7 @@ impl DirectoryCache {
 
     pub(crate) fn forget_dir(&mut self, dir: InodeId) {
         if let Some(gone) = self.directories.remove(&dir) {
-            self.names -= gone.names.len();
+            self.names -= gone.names.weight();
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Attributes, Extent, InodeId, Name, Time};
+use crate::{Attributes, Extent, InodeId, Name, NameHash, Time};
 
 /// Requests or extends a lease of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,9 +12,10 @@ pub struct LeaseRequest {
     pub client: u64,
     /// The directory, on this shard.
     pub dir: InodeId,
-    /// The lease with which the client last received all names, if it still has them. Otherwise 0.
+    /// The lease whose names the client has, if it wants no further ones. Otherwise 0.
     pub known: u64,
-    /// The reply has no names if the directory has more than these, or than `LEASED_NAMES_MAX`.
+    /// The reply has at most so many names, and at most `LEASED_NAMES_MAX`. Of a larger directory
+    /// it has none, unless the client asks for a range.
     pub names_max: u32,
     /// What the client wants to know about files.
     pub detail: LeaseDetail,
@@ -38,6 +39,71 @@ pub enum LeaseDetail {
     /// Also the extents of small files. Restricted clients get none, because each file has its own
     /// permissions.
     Extents,
+    /// Only the names in a range, or as many of its first ones as fit. It needs
+    /// [`LEASED_RANGES`](crate::LEASED_RANGES).
+    Range {
+        hashes: HashRange,
+        with_extents: bool,
+    },
+}
+
+impl LeaseDetail {
+    pub const fn has_extents(self) -> bool {
+        match self {
+            Self::Attributes => false,
+            Self::Extents => true,
+            Self::Range { with_extents, .. } => with_extents,
+        }
+    }
+
+    /// The same names without extents.
+    #[must_use]
+    pub const fn without_extents(self) -> Self {
+        match self {
+            Self::Attributes | Self::Extents => Self::Attributes,
+            Self::Range { hashes, .. } => Self::Range {
+                hashes,
+                with_extents: false,
+            },
+        }
+    }
+}
+
+/// A part of a listing: the names with these hashes, and those in between.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct HashRange {
+    pub first: NameHash,
+    pub last: NameHash,
+}
+
+impl HashRange {
+    /// The whole listing.
+    pub const ALL: Self = Self::starting_at(NameHash(0));
+
+    /// The rest of a listing.
+    pub const fn starting_at(first: NameHash) -> Self {
+        let last = NameHash(u64::MAX >> 1);
+        Self { first, last }
+    }
+
+    pub const fn only(hash: NameHash) -> Self {
+        let (first, last) = (hash, hash);
+        Self { first, last }
+    }
+
+    /// Divides a listing into equal ranges, and returns the one with `hash`. Their number is the
+    /// next power of two from `parts`.
+    pub fn part_with(hash: NameHash, parts: u32) -> Self {
+        let within = Self::ALL.last.0 >> u64::from(parts).next_power_of_two().ilog2();
+        Self {
+            first: NameHash(hash.0 & !within),
+            last: NameHash(hash.0 | within),
+        }
+    }
+
+    pub fn contains(self, hash: NameHash) -> bool {
+        (self.first..=self.last).contains(&hash)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,4 +148,17 @@ pub enum LeasedNames {
     All(Vec<LeasedName>),
     /// The directory has more names.
     TooMany,
+    /// All names in a range that begins where the requested one does, in the order of listings.
+    Range(HashRange, Vec<LeasedName>),
+}
+
+impl LeasedNames {
+    /// The names that it tells, and the range in which there are no others.
+    pub fn into_range(self) -> Option<(HashRange, Vec<LeasedName>)> {
+        match self {
+            Self::All(names) => Some((HashRange::ALL, names)),
+            Self::Range(hashes, names) => Some((hashes, names)),
+            Self::AsKnown | Self::TooMany => None,
+        }
+    }
 }

@@ -46,7 +46,8 @@ pub use draft::{
 };
 pub use footprint::{ChangeFootprint, ChangeInput, Touched};
 pub use lease::{
-    AllowLongLeases, Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames,
+    AllowLongLeases, HashRange, Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName,
+    LeasedNames,
 };
 pub use local::{MakeSubdirectory, MoveFile, RemoveSubdirectory};
 pub use lock::{LockKind, LockRange, LockSpace, SetLocks};

@@ -45,6 +45,17 @@ pub struct UpdateSnapshot {
     pub update: SnapshotUpdate,
 }
 
+impl UpdateSnapshot {
+    /// Returns true if it may change what `.snapshots` shows. A lease of the tree covers that.
+    pub const fn alters_catalog(&self) -> bool {
+        use SnapshotUpdate::{Delete, DeleteHeld, Expire, Hold, Publish, Release, Renew};
+        match self.update {
+            Publish(_) | Delete | DeleteHeld => true,
+            Renew | Expire | Hold(_) | Release(_) => false,
+        }
+    }
+}
+
 /// A change of a snapshot in its catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotUpdate {

@@ -1,0 +1,163 @@
+//! The cached names of one directory, in the order of its listing.
+//!
+//! **Invariant:** within the ranges that leases have told, a name without an entry is free.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use eggs_proto::shard::{DirectoryCursor, HashRange};
+use eggs_proto::{InodeId, Name, NameHash, Time};
+use rangemap::RangeInclusiveSet;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NameState {
+    /// An inode, since this timestamp of the shard.
+    Inode(InodeId, Time),
+    Free,
+    /// Unknown; ask the shard.
+    Unknown,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CachedName {
+    pub(super) stands: NameState,
+    /// Logical time of the last change of this name by this client; 0 if there was none.
+    pub(super) ended: u64,
+    /// True if the lease has told the name, but does not cover its file.
+    pub(super) is_uncovered: bool,
+}
+
+impl CachedName {
+    pub(super) const fn new(stands: NameState, ended: u64) -> Self {
+        Self {
+            stands,
+            ended,
+            is_uncovered: false,
+        }
+    }
+}
+
+/// A name after its hash, which is its place in the listing.
+pub(super) type NameKey = (NameHash, Name);
+
+pub(super) fn name_key(dir: InodeId, name: &Name) -> NameKey {
+    (name.hash_in(dir), name.clone())
+}
+
+#[derive(Debug, Default)]
+pub(super) struct KnownNames {
+    entries: BTreeMap<NameKey, CachedName>,
+    told: RangeInclusiveSet<u64>,
+}
+
+impl KnownNames {
+    /// The names of a directory that is known to have none.
+    pub(super) fn of_empty_directory() -> Self {
+        let mut names = Self::default();
+        names.begin_range(HashRange::ALL, 0);
+        names
+    }
+
+    /// The number of entries and ranges, which take about the same memory.
+    pub(super) fn weight(&self) -> usize {
+        self.entries.len() + self.told.len()
+    }
+
+    pub(super) fn get(&self, key: &NameKey) -> Option<&CachedName> {
+        self.entries.get(key)
+    }
+
+    pub(super) fn state_of(&self, key: &NameKey) -> NameState {
+        match self.entries.get(key) {
+            Some(entry) => entry.stands,
+            None if self.told.contains(&key.0.0) => NameState::Free,
+            None => NameState::Unknown,
+        }
+    }
+
+    pub(super) fn insert(&mut self, key: NameKey, entry: CachedName) {
+        self.entries.insert(key, entry);
+    }
+
+    /// Stores what the shard has answered, unless this client has changed the name after the
+    /// logical time `asked`. Returns the entry if it has stored it.
+    pub(super) fn learn(
+        &mut self,
+        key: NameKey,
+        stands: NameState,
+        asked: u64,
+    ) -> Option<&mut CachedName> {
+        let entry = self.entries.entry(key);
+        let entry = entry.or_insert(CachedName::new(stands, 0));
+        (entry.ended <= asked).then_some(())?;
+        entry.stands = stands;
+        Some(entry)
+    }
+
+    /// Takes all names of a range for free, except those that this client has changed after
+    /// `asked`. The caller then passes the others to [`KnownNames::learn`].
+    pub(super) fn begin_range(&mut self, hashes: HashRange, asked: u64) {
+        let within = self
+            .entries
+            .range_mut((least_key(hashes.first), Bound::Unbounded));
+        let within = within.take_while(|((hash, _), _)| hashes.contains(*hash));
+        for (_, entry) in within.filter(|(_, entry)| entry.ended <= asked) {
+            entry.stands = NameState::Free;
+        }
+        self.told.insert(hashes.first.0..=hashes.last.0);
+    }
+
+    /// Forgets everything, because another client may have changed the directory. The changes of
+    /// this client after `asked` may be newer or older than that, so their names stay unknown.
+    pub(super) fn restart(&mut self, asked: u64) {
+        self.told.clear();
+        self.entries.retain(|_, entry| {
+            entry.stands = NameState::Unknown;
+            entry.ended > asked
+        });
+    }
+
+    /// Returns true if leases have told the whole listing.
+    pub(super) fn is_complete(&self) -> bool {
+        self.end_of_range(HashRange::ALL.first) == Some(HashRange::ALL.last)
+    }
+
+    /// The last hash of the told range that has this one.
+    pub(super) fn end_of_range(&self, hash: NameHash) -> Option<NameHash> {
+        self.told.get(&hash.0).map(|range| NameHash(*range.end()))
+    }
+
+    /// The number of names in the directory, if all are known.
+    pub(super) fn count(&self) -> Option<u64> {
+        self.is_complete().then_some(())?;
+        let mut states = self.entries.values().map(|entry| entry.stands);
+        states.try_fold(0, |count, stands| match stands {
+            NameState::Inode(..) => Some(count + 1),
+            NameState::Free => Some(count),
+            NameState::Unknown => None,
+        })
+    }
+
+    /// The entries after a position of the listing.
+    pub(super) fn entries_after(
+        &self,
+        after: Option<&DirectoryCursor>,
+    ) -> impl Iterator<Item = (&NameKey, NameState)> {
+        let from = match after {
+            None => Bound::Unbounded,
+            Some(DirectoryCursor { hash, name: None }) => least_key(*hash),
+            Some(DirectoryCursor {
+                hash,
+                name: Some(name),
+            }) => Bound::Excluded((*hash, name.clone())),
+        };
+        let entries = self.entries.range((from, Bound::Unbounded));
+        entries.map(|(key, entry)| (key, entry.stands))
+    }
+}
+
+/// The bound before all names with this hash.
+fn least_key(hash: NameHash) -> Bound<NameKey> {
+    let least = Name::new([1]).expect("only NUL is smaller, and no name has that");
+    Bound::Included((hash, least))
+}
