@@ -158,6 +158,10 @@ impl World {
         let Some(process) = self.processes.get(&to) else {
             return Err(CallError::NotHosted);
         };
+        let level = process.memory.map.level;
+        if change.needs_shared_domains() && !level.permits(&eggs_proto::SHARED_DOMAINS) {
+            return Err(CallError::Unavailable("the cluster map is old".into()));
+        }
         let keys = &process.memory.keys;
         let context = PrepareContext {
             cut_epoch: self

@@ -72,12 +72,13 @@ impl Spread {
     }
 
     /// Returns true unless two blocks share a disk that must not. Only data blocks may, and only
-    /// if the parity blocks can stand in for all of them.
+    /// if the parity blocks can stand in for all of them, or if there are none. Repair keeps its
+    /// new blocks in such an extent without parity.
     ///
     /// `disks` has the disk of each block in order, and `None` for a missing one.
     pub fn permits_disks(scheme: Scheme, disks: impl IntoIterator<Item = Option<DiskId>>) -> bool {
         let disks = Vec::from_iter(disks);
-        let sharing = if scheme.parity >= scheme.data {
+        let sharing = if scheme.parity >= scheme.data || scheme.parity == 0 {
             scheme.data
         } else {
             0

@@ -222,6 +222,18 @@ impl ShardService {
         cut_epoch: u64,
         change: ShardChange,
     ) -> CallResult<ShardCommand> {
+        if change.needs_shared_domains()
+            && !self
+                .cluster
+                .map()
+                .level
+                .permits(&eggs_proto::SHARED_DOMAINS)
+        {
+            // The client may have a newer map. A refusal would be final, also for a retry of a
+            // change that an earlier leader has accepted.
+            let unknown = |error| CallError::Unavailable(format!("fetch the cluster map: {error}"));
+            (self.cluster.refresh_map(MAP_TIMEOUT).await).map_err(unknown)?;
+        }
         let command = self.prepare_command(call, now, cut_epoch, change)?;
         if command.is_short_of_space() && self.cluster.refresh_map(MAP_TIMEOUT).await.is_ok() {
             // Disks may have joined since the map was fetched. One more fetch costs little on a

@@ -57,7 +57,11 @@ impl FsckWalk<'_> {
                 return Ok(());
             }
         };
-        let found = self.check_inode(dir, &name, inode)?;
+        // The collector may destroy a removed directory before its transaction releases the name.
+        let found = match record.lock.is_some() && inode.is_directory() {
+            true => None,
+            false => self.check_inode(dir, &name, inode)?,
+        };
         if in_place {
             let cache_owner = CacheOwner { dir, hash };
             self.check_cached(cache_owner, &name, &record, found.as_ref());
