@@ -38,6 +38,7 @@ fn impurity_of(bug: Bug) -> fn() -> u64 {
 fn workload_of(bug: Bug) -> Workload {
     match bug {
         Bug::HeldFileExpires
+        | Bug::CatalogLeaseNotAwaited
         | Bug::HoldStaysWithFile
         | Bug::SharedEntryReleased
         | Bug::ExtendRewritesHeld => Workload::Snapshots,

@@ -78,6 +78,9 @@ impl Act {
     pub(super) async fn lease(&self, random: &mut Random) -> Outcome<()> {
         // A number of its own, so that it makes no changes itself.
         let (sim, client, dir) = (&self.client.sim, random.word(), self.directory(random));
+        let snapshots = sim.with(|world| world.oracle.published_snapshots());
+        let snapshot = random.pick(&snapshots).filter(|_| random.below(2) == 0);
+        let dir = snapshot.map_or(dir, |id| id.tree);
         let group = GroupId::of_shard(dir.shard());
         let late_commits = || sim.with(|world| world.group(group).late_commits);
         let (mut known, mut told) = (0, Vec::new());
