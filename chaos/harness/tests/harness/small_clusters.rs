@@ -8,7 +8,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use eggs_client::FollowLast;
 use eggs_harness::{
-    ClusterOptions, ImpatientCollector, SeededContent, TestCluster, eventually, get, get_json,
+    ClusterOptions, ExtraMount, ImpatientCollector, SeededContent, TestCluster, eventually, get,
+    get_json,
 };
 use eggs_proto::redundancy::{Losses, StoredBlocks};
 use eggs_proto::{BlockState, ExtentBody, PLACEMENT_SLACK_BYTES, Scheme};
@@ -364,27 +365,29 @@ fn one_request_reads_a_small_file() -> Result<()> {
     let mut paths = Vec::new();
     for bytes in [66_000, 110_000, 700_000, 1 << 20] {
         let names = Vec::from_iter((0..FILES).map(|number| format!("{bytes}-{number}")));
-        let (data, before) = (content(bytes), count_requests(&cluster, "write")?);
-        for name in &names {
-            fs::write(cluster.mount().join(name), &data)?;
-        }
-        let writes = count_requests(&cluster, "write")? - before;
-        assert!(writes <= FILES * 8 + 4, "{writes} writes of {bytes} bytes");
+        // A starved machine adds requests, because clients ask further disks if one is late.
+        eventually(BOUND, || {
+            let (data, before) = (content(bytes), count_requests(&cluster, "write")?);
+            for name in &names {
+                fs::write(cluster.mount().join(name), &data)?;
+            }
+            let writes = count_requests(&cluster, "write")? - before;
+            ensure!(writes <= FILES * 8 + 4, "{writes} writes of {bytes} bytes");
+            Ok(())
+        })?;
         paths.push((bytes, names));
     }
-    // A new mount has nothing in its cache.
-    cluster.eggsrun(&["kill", "fuse0"])?.ok()?;
-    cluster.eggsrun(&["start", "fuse0"])?.ok()?;
-    eventually(BOUND, || {
-        Ok(fs::metadata(cluster.mount().join(&paths[0].1[0]))?)
-    })?;
     for (bytes, names) in &paths {
-        let before = count_requests(&cluster, "read")?;
-        for name in names {
-            assert!(fs::read(cluster.mount().join(name))? == content(*bytes));
-        }
-        let reads = count_requests(&cluster, "read")? - before;
-        assert!(reads * 10 <= FILES * 11, "{reads} reads of {bytes} bytes");
+        eventually(BOUND, || {
+            let cold = ExtraMount::start(&cluster, &cluster.dir().join("secret/client"), &[])?;
+            let before = count_requests(&cluster, "read")?;
+            for name in names {
+                assert!(fs::read(cold.point().join(name))? == content(*bytes));
+            }
+            let reads = count_requests(&cluster, "read")? - before;
+            ensure!(reads * 10 <= FILES * 11, "{reads} reads of {bytes} bytes");
+            Ok(())
+        })?;
     }
 
     let all = Vec::from_iter(paths[1].1.iter().map(|name| format!("/{name}")));

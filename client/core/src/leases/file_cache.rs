@@ -1,7 +1,7 @@
 //! Cache of the files that leases of directories cover.
 //!
-//! Pure. An entry counts only while the lease of its directory lasts, and while no other client could
-//! have changed that directory since. The directory cache checks both.
+//! Pure. An entry counts only while the lease of its directory lasts, and while no other client
+//! could have changed that directory since. The directory cache checks both.
 //!
 //! **Invariant:** an entry comes from the reply to a request for a lease, and this client has not
 //! changed the file since it sent that request. Or it is the result of a change by this client that

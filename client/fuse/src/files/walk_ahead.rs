@@ -23,6 +23,10 @@ const AHEAD: usize = 4;
 const FILE_BYTES_MAX: u64 = 512 << 10;
 /// The files that the mount expects or holds, for all walks together.
 const FILES_MAX: usize = 32;
+/// A walk has read so many files in order. A data loader often reads two by chance.
+const RUN_MIN: u8 = 3;
+/// The runs that have not become walks yet. With more, random reads would continue one too often.
+const GUESSES_MAX: usize = 4;
 
 /// The subdirectories of one directory that the mount lists ahead, and the listings it remembers.
 const DIRECTORIES_MAX: usize = eggs_proto::LEASES_MAX;
@@ -40,7 +44,9 @@ pub(crate) struct WalkAhead {
 /// A file that follows one that a program has read.
 struct ExpectedFile {
     reader: Arc<FileReader>,
-    /// Set once two files have been read in order.
+    /// The number of files that were read in order before it, up to [`RUN_MIN`].
+    run: u8,
+    /// Set for a small file of a walk.
     bytes: Option<FetchedBytes>,
 }
 
@@ -87,23 +93,31 @@ impl WalkAhead {
     fn record_read(&self, reader: &FileReader, offset: u64) -> Option<FetchedBytes> {
         let mut expected = self.files.lock();
         let own = expected.iter().find(|it| it.is_same_content(reader));
-        let (is_in_order, bytes) = (own.is_some(), own.and_then(|it| it.bytes.clone()));
+        let run = RUN_MIN.min(own.map_or(0, |it| it.run) + 1);
+        let (is_in_order, bytes) = (run == RUN_MIN, own.and_then(|it| it.bytes.clone()));
         if offset > 0 {
             return bytes;
         }
         let count = if is_in_order { AHEAD } else { 1 };
         for next in self.mount.client.following_files(reader.inode(), count) {
             let known = expected.iter().position(|it| it.is_same_content(&next));
-            let mut bytes = known.and_then(|at| expected.remove(at)?.bytes);
+            let known = known.and_then(|at| expected.remove(at));
+            let (run, mut bytes) = known.map_or((run, None), |it| (run.max(it.run), it.bytes));
             if bytes.is_none() && is_in_order && next.size() <= FILE_BYTES_MAX {
                 bytes = Some(prefetch_file(next.fork()));
             }
             expected.truncate(FILES_MAX - 1);
             expected.push_front(ExpectedFile {
                 reader: next,
+                run,
                 bytes,
             });
         }
+        let mut guesses = 0;
+        expected.retain(|it| {
+            guesses += usize::from(it.run < RUN_MIN);
+            it.run == RUN_MIN || guesses <= GUESSES_MAX
+        });
         bytes
     }
 }
