@@ -123,7 +123,6 @@ struct DrainNeeds {
 }
 
 impl DrainNeeds {
-    /// If EggsFS chooses the schemes, files may get a narrower one that survives as much.
     async fn fetch(
         client: &Client,
         map: &ClusterMap,
@@ -132,12 +131,22 @@ impl DrainNeeds {
     ) -> AdminResult<Self> {
         let before = client.policies(InodeId::ROOT).await;
         let before = before.context("read the policies of /")?;
+        Ok(Self::new(&before, map, drained, class))
+    }
+
+    /// If EggsFS chooses the schemes, files may get a narrower one that survives as much.
+    fn new(
+        before: &PolicySet,
+        map: &ClusterMap,
+        drained: &BTreeSet<DiskId>,
+        class: StorageClass,
+    ) -> Self {
         let mut left = map.clone();
         left.disks.retain(|it| !drained.contains(&it.disk_id));
         let topology = Topology::from_map(&left);
         let after = PolicySet::resolve(before.all(), map.level, &topology);
         let kept = if after.promise() < before.promise() {
-            &*before
+            before
         } else {
             &after
         };
@@ -156,10 +165,10 @@ impl DrainNeeds {
             let (content, room) = (show_size(content), show_size(room));
             format!("{content} of files need the form {new}, in which the other disks hold {room}")
         });
-        Ok(Self {
+        Self {
             domains: forms.iter().map(|it| it.domains()).max().unwrap_or(1),
             objection: unfit.or(too_large),
-        })
+        }
     }
 }
 
@@ -221,6 +230,27 @@ mod tests {
             disks: (1..=domains).map(make_disk).collect(),
             ..ClusterMap::default()
         }
+    }
+
+    #[test]
+    fn a_drain_needs_room_for_the_narrower_form() {
+        // Without the fourth host, files take 1.71 times their size in place of 1.45.
+        let objection = |percent: u64| {
+            let mut map = map_of(16, percent << 30, (100 - percent) << 30);
+            map.level = eggs_proto::SHARED_DOMAINS.since;
+            for (number, info) in (0..).zip(&mut map.disks) {
+                info.domain = FailureDomainId(number / 4);
+            }
+            let policies = PolicySet::resolve([], map.level, &Topology::from_map(&map));
+            let (leaving, hdd) = ((13..=16).map(DiskId).collect(), StorageClass::Hdd);
+            assert_eq!(
+                DrainCapacity::new(&map, &leaving, hdd).objection(hdd, 3),
+                None
+            );
+            DrainNeeds::new(&policies, &map, &leaving, hdd).objection
+        };
+        assert_eq!(objection(60), None);
+        assert!(objection(70).unwrap().contains("need the form 7+5"));
     }
 
     #[test]
