@@ -58,7 +58,8 @@ impl FsckWalk<'_> {
             }
         };
         // The collector may destroy a removed directory before its transaction releases the name.
-        let found = match record.lock.is_some() && inode.is_directory() {
+        let is_local = inode.is_directory() && inode.shard() == self.read.shard;
+        let found = match is_local && record.lock.is_some() && self.read.inode(inode)?.is_none() {
             true => None,
             false => self.check_inode(dir, &name, inode)?,
         };
