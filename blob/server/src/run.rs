@@ -1,6 +1,5 @@
 //! Starts the process and runs it until shutdown.
 
-use std::num::NonZeroUsize;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,15 +34,11 @@ const STOP_TIME: Duration = Duration::from_secs(8);
 /// Updates per removal of expired tombstones.
 const LOOKS_PER_SWEEP: u32 = 30;
 
-/// The default number of threads for the network is at most this.
-const THREADS_MAX: usize = 8;
-
 /// Runs `eggsblocks` until it is told to stop.
 pub fn main() -> ExitCode {
     memory::tune_allocator();
     let args: Args = eggs_obs::parse_options("eggsblocks");
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let threads = args.threads.or(NonZeroUsize::new(cores.min(THREADS_MAX)));
+    let threads = args.threads.or_else(eggs_obs::server_threads);
     eggs_obs::run_program("eggsblocks", args.log, threads, |stop| run(args, stop))
 }
 

@@ -9,10 +9,12 @@ import mmap
 import os
 import random
 import re
+import sqlite3
 import sys
 import tempfile
 import time
 from collections import Counter
+from contextlib import closing
 from pathlib import Path
 
 from counters import read_counters, read_wakeups
@@ -30,6 +32,8 @@ CALLS, ATTEMPTS = 200, 3
 # After a change of a directory, Linux 6.18 forgets its mode, and asks for it before the next path leads through it. Linux 7.3 keeps
 # the mode. No mount can save this request.
 KERNEL_FORGETS_MODE = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]] < [7, 3]
+# Linux 7.3 reads a record in one request if the mount could raise the size of requests, which needs root (ADR 129).
+KERNEL_READS_RECORDS_WHOLE = not KERNEL_FORGETS_MODE and os.access("/proc/sys/fs/fuse/max_pages_limit", os.W_OK)
 
 
 class Meter:
@@ -95,8 +99,12 @@ def single_calls(meter, top):
     meter.calls("rename", (1, 0, 0, 3), lambda it: os.rename(f"0/{it}", f"0/new{it}"))
     meter.calls("rename between directories", (1, 0, 0, 3), lambda it: os.rename(f"0/new{it}", f"1/new{it}"), changes=2)
     meter.calls("unlink", (1, 0, 0, 2), lambda it: os.unlink(f"2/{it}"))
-    meter.calls("mkdir", (1, 0, 0, 2), lambda it: os.mkdir(f"{it // 20}/below{it}"))
-    meter.calls("rmdir", (1, 1, 0, 3), lambda it: os.rmdir(f"{it // 20}/below{it}"), changes=0)
+    # A shard keeps 15 empty directories in a row. So each later parent is the first on its shard, and needs a lease.
+    for name in range(30):
+        os.mkdir(f"parent{name}")
+        os.listdir(f"parent{name}")
+    meter.calls("mkdir", (1, 1 / 15, 0, 2), lambda it: os.mkdir(f"parent{15 + it // 15}/below{it}"))
+    meter.calls("rmdir", (1, 1 + 1 / 15, 0, 3), lambda it: os.rmdir(f"parent{15 + it // 15}/below{it}"), changes=0)
     meter.calls("temporary name, attributes, rename", (4.05, 0, 0, 10), write_and_rename, changes=2)
     meter.calls("temporary name, attributes, link", (5.05, 3, 0, 13), write_and_link)
     os.chdir("/")
@@ -125,7 +133,8 @@ def whole_jobs(meter, top):
 
 
 def threads(meter, top):
-    meter.job("samples", (700, 200, 4000, 12_500), Jobs(top, None, 0).write_samples, THREAD_TIMERS, changes=SAMPLES)
+    # A quarter of the samples lie in directories with a shard of their own, where they rarely share a commit (ADR 105).
+    meter.job("samples", (700 + SAMPLES / 4, 200, 4000, 12_500), Jobs(top, None, 0).write_samples, THREAD_TIMERS, changes=SAMPLES)
 
 
 def delegated_jobs(meter, top):
@@ -141,7 +150,8 @@ def delegated_jobs(meter, top):
     assert not run(f"find {jobs.site} -newer {jobs.archive}"), "a batch has changed the time of a directory"
     time.sleep(2)  # the mount does not acquire a recalled directory at once
     meter.job("rm -r, delegated", (50, 200, 0, 4800), synced(jobs.remove), DELEGATED_TIMERS, changes=jobs.files)
-    meter.job("samples, delegated", (150, 200, 1000, 12_500), synced(jobs.write_samples), DELEGATED_THREAD_TIMERS, changes=SAMPLES)
+    # Five of the directories have a shard of their own, and so a delegation with its own batches and reserved blocks.
+    meter.job("samples, delegated", (150 + 5 * 25, 200, 1000 + 5 * 50, 12_500), synced(jobs.write_samples), DELEGATED_THREAD_TIMERS, changes=SAMPLES)
 
 
 def large_reads(meter, top):
@@ -165,6 +175,40 @@ def large_reads(meter, top):
         counts, _ = meter.count(lambda: read(rows, is_mapped))
         limit = counts["bytes asked"] + len(rows) * (128 << 10)
         meter.demand(f"random rows {how}", "bytes fetched", counts["bytes fetched"], limit, counts)
+
+
+def training_reads(meter, top):
+    extents, dice, mebibyte = 16, random.Random(1), 1 << 20
+    (top / "shard").write_bytes(NOISE * (extents * 20 // 8))
+
+    def read(pieces):
+        with open(top / "shard", "rb", buffering=0) as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            assert all(len(os.pread(file.fileno(), mebibyte, start)) == mebibyte for start in pieces)
+
+    counts, _ = meter.count(lambda: read(range(0, extents * 20 * mebibyte, mebibyte)))
+    meter.demand("stream", "block requests", counts["block requests"], 15 * extents, counts)
+    if KERNEL_READS_RECORDS_WHOLE:
+        records = [start * mebibyte + dice.randrange(mebibyte) for start in dice.sample(range(0, extents * 20, 8), 30)]
+        counts, _ = meter.count(lambda: read(records))
+        meter.demand("records", "block requests", counts["block requests"], 3 * len(records), counts)
+        meter.demand("records", "bytes fetched", counts["bytes fetched"], 1.3 * mebibyte * len(records), counts)
+
+
+def launcher(meter, top):
+    workers = [top / f"job/worker{number}" for number in range(32)]
+    for path in workers:
+        path.mkdir(parents=True)
+    shards = Counter(path.stat().st_ino % 256 for path in workers)
+    meter.demand("directories of 32 workers", "on the fullest shard", max(shards.values()), 16, shards)
+
+
+def database(meter, top):
+    run(f"eggscli policy set /{top.name} edit on")
+    with closing(sqlite3.connect(top / "db", isolation_level=None)) as connection:
+        connection.executescript("pragma journal_mode=wal; pragma synchronous=full; create table rows (content)")
+        counts, _ = meter.count(lambda: [connection.execute("insert into rows values (randomblob(1000))") for _ in range(CALLS)])
+    meter.demand("transactions with WAL", "entries", counts["entries"], 2 * CALLS, counts)
 
 
 def idle(meter, _top):
@@ -194,7 +238,7 @@ def main():
     parser.add_argument("cluster", type=Path, help="the folder of `eggsrun`")
     parser.add_argument("packages", type=Path, help="a folder into which pip has installed numpy")
     args, misses = parser.parse_args(), []
-    for group in idle, single_calls, whole_jobs, threads, delegated_jobs, large_reads:
+    for group in idle, single_calls, whole_jobs, threads, delegated_jobs, large_reads, training_reads, launcher, database:
         for _ in range(ATTEMPTS):
             meter = Meter(args)
             group(meter, Path(tempfile.mkdtemp(dir=args.mount)))

@@ -214,8 +214,9 @@ impl TestCluster {
         Client::connect(config).await.context("connect")
     }
 
-    /// A command for one of our programs, with the environment of this cluster.
-    pub fn program(&self, name: &str) -> Command {
+    /// A command for one of our programs, with the environment of this cluster. An absolute path
+    /// names one of another build.
+    pub fn program(&self, name: impl AsRef<Path>) -> Command {
         let mut command = Command::new(self.programs.join(name));
         command
             .env("EGGS_REGISTRY", self.registry().to_string())
@@ -388,11 +389,9 @@ impl TestCluster {
             let mut sum = 0;
             for target in targets.as_array().context("a list of processes")? {
                 let address = target["targets"][0].as_str().context("an address")?;
-                for line in get(address.parse()?, "/metrics")?
-                    .1
-                    .lines()
-                    .filter(is_wanted)
-                {
+                // A test may have killed this process.
+                let (_, text) = get(address.parse()?, "/metrics").unwrap_or_default();
+                for line in text.lines().filter(is_wanted) {
                     sum += line.rsplit(' ').next().context("a value")?.parse::<u64>()?;
                 }
             }
@@ -400,7 +399,7 @@ impl TestCluster {
         };
         let before = read()?;
         work()?;
-        Ok(read()? - before)
+        read()?.checked_sub(before).context("a server has died")
     }
 
     /// Waits until `eggsrun status` reports a healthy cluster.

@@ -1,7 +1,7 @@
 //! Another mount of a test cluster, as on a second host.
 
 use std::path::{Path, PathBuf};
-use std::process::Child;
+use std::process::{Child, Command};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -18,10 +18,19 @@ pub struct ExtraMount {
 impl ExtraMount {
     /// Mounts with a secret file and further options, and waits until the mount answers.
     pub fn start(cluster: &TestCluster, secret: &Path, options: &[&str]) -> Result<Self> {
+        Self::start_daemon(cluster, cluster.program("eggsfuse"), secret, options)
+    }
+
+    /// The same with another build of `eggsfuse`.
+    pub fn start_daemon(
+        cluster: &TestCluster,
+        mut command: Command,
+        secret: &Path,
+        options: &[&str],
+    ) -> Result<Self> {
         let scratch = tempfile::tempdir_in(cluster.scratch()?)?.keep();
         let (point, ready) = (scratch.join("mount"), scratch.join("ready"));
         std::fs::create_dir(&point)?;
-        let mut command = cluster.program("eggsfuse");
         command.arg("--mount").arg(&point).args(options);
         command.arg("--secret-file").arg(secret);
         command.arg("--ready-file").arg(&ready);

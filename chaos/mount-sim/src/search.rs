@@ -96,7 +96,9 @@ const fn promise_against(bug: MountBug) -> MountPromise {
         MountBug::PagesKept | MountBug::SizeBeforePages | MountBug::DepartedReaderIgnored => {
             MountPromise::Fresh
         }
-        MountBug::OpenFileUnguarded | MountBug::AcceptedBytesRefused => MountPromise::Available,
+        MountBug::OpenFileUnguarded
+        | MountBug::AcceptedBytesRefused
+        | MountBug::KeptLockNotReturned => MountPromise::Available,
         MountBug::QuotaIgnored => MountPromise::Quota,
         MountBug::DelegationUsedTooLong | MountBug::LossUnreported | MountBug::QueueOvertaken => {
             MountPromise::Delegations

@@ -14,6 +14,7 @@ pub const EXPECTED: &[&str] = &[
     "a file has two blocks in a failure domain",
     "a file lost blocks and can be read",
     "a lease was used",
+    "a path lease was used",
     "a lock was in the way",
     "a pass that repairs",
     "a pass with blocks",

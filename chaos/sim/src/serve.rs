@@ -159,7 +159,7 @@ impl World {
             return Err(CallError::NotHosted);
         };
         let level = process.memory.map.level;
-        if change.needs_shared_domains() && !level.permits(&eggs_proto::SHARED_DOMAINS) {
+        if !change.fits_level(level) {
             return Err(CallError::Unavailable("the cluster map is old".into()));
         }
         let keys = &process.memory.keys;

@@ -131,6 +131,7 @@ bugs! {
     leased_range_too_wide: LeasedRangeTooWide, 120;
     shared_lease_not_awaited: SharedLeaseNotAwaited, 600;
     catalog_lease_not_awaited: CatalogLeaseNotAwaited, 600;
+    path_lease_not_awaited: PathLeaseNotAwaited, 600;
     long_lease_forgotten: LongLeaseForgotten, 300;
     draft_not_recalled: DraftNotRecalled, 120;
     shared_blocks_discarded: SharedBlocksDiscarded, 120;

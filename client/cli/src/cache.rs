@@ -2,9 +2,11 @@
 //!
 //! The command opens each file, so the kernel checks the user's rights, and it needs no secret.
 
+use std::collections::HashSet;
 use std::fmt::{self, Display};
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -25,7 +27,8 @@ const FAILURES_MAX: u64 = 100;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum CacheVerb {
-    /// Fetch a tree into the cache, in place of older content. Exits with 3 unless all is there.
+    /// Fetch a tree and the targets of its symlinks into the cache, in place of older content.
+    /// Exits with 3 unless all is there.
     Warm {
         /// A file or directory on a mount with --cache.
         path: PathBuf,
@@ -137,17 +140,82 @@ fn explain_failure(path: &Path, error: &io::Error) -> VerbFailure {
     )
 }
 
-/// Follows no symlink, and stays on the mount. Once the cache is full, it only counts.
+/// The files of a tree, and those that its symlinks lead to. Each path comes once. What lies on
+/// another file system needs no cache, and is left out.
+struct TreeFiles {
+    top: PathBuf,
+    walk: walkdir::IntoIter,
+    /// The top and the targets of symlinks, each with all that is below it.
+    roots: HashSet<PathBuf>,
+    /// Those that are not walked yet.
+    waiting: Vec<PathBuf>,
+}
+
+impl TreeFiles {
+    /// `top` must be canonical.
+    fn new(top: &Path) -> Self {
+        Self {
+            top: top.to_owned(),
+            walk: Self::start_walk(top),
+            roots: HashSet::from([top.to_owned()]),
+            waiting: Vec::new(),
+        }
+    }
+
+    fn start_walk(root: &Path) -> walkdir::IntoIter {
+        (walkdir::WalkDir::new(root).same_file_system(true)).into_iter()
+    }
+
+    fn follow_link(&mut self, link: &Path) -> io::Result<()> {
+        let target = link.canonicalize()?;
+        let is_known = target.ancestors().any(|above| self.roots.contains(above));
+        let is_loop = link.starts_with(&target);
+        if !is_known && !is_loop && target.metadata()?.dev() == self.top.metadata()?.dev() {
+            self.roots.insert(target.clone());
+            self.waiting.push(target);
+        }
+        Ok(())
+    }
+}
+
+impl Iterator for TreeFiles {
+    /// An error is a sentence.
+    type Item = Result<PathBuf, String>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            let entry = match self.walk.next() {
+                Some(Ok(entry)) => entry,
+                Some(Err(error)) => return Some(Err(error.to_string())),
+                None => {
+                    self.walk = Self::start_walk(&self.waiting.pop()?);
+                    continue;
+                }
+            };
+            let (path, kind) = (entry.path(), entry.file_type());
+            if entry.depth() > 0 && self.roots.contains(path) {
+                if kind.is_dir() {
+                    self.walk.skip_current_dir(); // it has a walk of its own
+                }
+            } else if kind.is_file() {
+                return Some(Ok(entry.into_path()));
+            } else if kind.is_symlink()
+                && let Err(error) = self.follow_link(path)
+            {
+                let link = path.display();
+                return Some(Err(format!("cannot follow the symlink {link}: {error}")));
+            }
+        }
+    }
+}
+
+/// Once the cache is full, it only counts.
 async fn visit_tree(top: &Path, action: CacheAction, bar: ProgressBar) -> CacheReport {
     let (action, mut report) = (Arc::new(Mutex::new(action)), CacheReport::default());
-    let entries = walkdir::WalkDir::new(top)
-        .same_file_system(true)
-        .into_iter();
-    let files = entries.filter(|it| it.as_ref().map_or(true, |it| it.file_type().is_file()));
-    let visits = stream::iter(files).map(|entry| {
+    let visits = stream::iter(TreeFiles::new(top)).map(|entry| {
         let (action, bar) = (action.clone(), bar.clone());
         tokio::task::spawn_blocking(move || {
-            let path = entry.map_err(|it| it.to_string())?.into_path();
+            let path = entry?;
             visit_file(&path, &action, &bar)
                 .map_err(|error| format!("cannot use the cache for {}: {error}", path.display()))
         })
@@ -229,5 +297,41 @@ impl Display for CacheReport {
             writeln!(f, "cached of {} files: {}", self.files, show(self.tree))?;
         }
         write!(f, "the whole cache holds {}", show(self.cache))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn a_walk_follows_symlinks_and_finds_each_file_once() {
+        let home = tempfile::tempdir().unwrap();
+        let at = |path: &str| home.path().canonicalize().unwrap().join(path);
+        for file in ["blobs/a", "blobs/b", "model/own", "unrelated/c"] {
+            std::fs::create_dir_all(at(file).with_file_name("")).unwrap();
+            std::fs::write(at(file), "").unwrap();
+        }
+        let targets = [
+            "../blobs/a",
+            "../blobs/a",
+            "../blobs",
+            "own",
+            "..",
+            "/dev/null",
+            "gone",
+        ];
+        for (number, target) in targets.into_iter().enumerate() {
+            symlink(target, at(&format!("model/{number}"))).unwrap();
+        }
+        let mut found = Vec::from_iter(TreeFiles::new(&at("model")));
+        found.sort();
+        assert!(found.pop().unwrap().unwrap_err().contains("model/6"));
+        assert_eq!(
+            found,
+            ["blobs/a", "blobs/b", "model/own"].map(|it| Ok(at(it)))
+        );
     }
 }

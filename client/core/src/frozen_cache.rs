@@ -3,6 +3,9 @@
 //! A frozen inode never changes, so its entries need no lease and never expire. They remain after
 //! the snapshot is deleted, but no path leads to them: `.snapshots` needs a lease.
 //!
+//! A directory that the client uses often gets a lease all the same, because a lease tells many
+//! names and their extents at once.
+//!
 //! Repair and conversion do change where content is. So only an open uses a cached layout, and
 //! each layout that a reader fetches replaces it.
 //!
@@ -12,13 +15,13 @@
 use std::time::Duration;
 
 use eggs_cluster::Deadline;
-use eggs_proto::shard::{Dentry, ShardQuery as Q, ShardReply};
-use eggs_proto::{InodeId, Name, Refusal, decode, encode};
+use eggs_proto::shard::{Dentry, Lease, LeasedNames, ShardQuery as Q, ShardReply};
+use eggs_proto::{InodeId, Name, QuotaRule, Refusal, decode, encode};
 use parking_lot::Mutex;
-use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
+use quick_cache::{UnitWeighter, Weighter};
 
-use crate::client::Inner;
+use crate::client::{Client, Inner};
 use crate::error::ClientError;
 use crate::leases::boot_time;
 use crate::memory_cache::bounded_cache;
@@ -28,6 +31,8 @@ use crate::raw::shard::unexpected_reply;
 const BYTES_MAX: usize = if cfg!(test) { 4 << 10 } else { 128 << 20 };
 /// Approximate memory of an entry besides its key and value.
 const ENTRY_BYTES: usize = 96;
+/// Most frozen files whose sources are remembered. Each takes about 50 bytes.
+const SOURCES_MAX: usize = 1 << 20;
 
 /// After this time, the next query of an identity goes to its shard.
 const ADMISSION_TRUSTED: Duration = Duration::from_secs(2);
@@ -38,6 +43,8 @@ type ShardAnswer = Result<ShardReply, Refusal>;
 pub(crate) struct FrozenCache {
     /// Encoded answers by their encoded queries.
     answers: Mutex<Cache<EncodedMessage, EncodedMessage, AnswerWeighter>>,
+    /// The files of which frozen ones are copies. Only a client with a disk cache needs them.
+    sources: Mutex<Cache<InodeId, InodeId>>,
     /// The time since the boot at which the last answered query about a snapshot was sent.
     admitted: Mutex<Duration>,
 }
@@ -56,6 +63,7 @@ impl Default for FrozenCache {
     fn default() -> Self {
         Self {
             answers: bounded_cache(BYTES_MAX / ENTRY_BYTES / 4, BYTES_MAX, AnswerWeighter).into(),
+            sources: bounded_cache(SOURCES_MAX, SOURCES_MAX, UnitWeighter).into(),
             admitted: Mutex::default(),
         }
     }
@@ -126,6 +134,19 @@ impl FrozenCache {
         }
     }
 
+    /// Takes the attributes of subdirectories out of a lease, whose cache keeps only files.
+    pub(crate) fn take_directories(&self, lease: &mut Lease) {
+        let (LeasedNames::All(names) | LeasedNames::Range(_, names)) = &mut lease.names else {
+            return;
+        };
+        let directories = names.iter_mut().filter(|it| it.inode.is_directory());
+        for told in directories.filter_map(|it| it.file.take()) {
+            let inode = told.attributes.inode;
+            let reply = ShardReply::Attributes(told.attributes);
+            self.put(&Q::Stat { inode }, Ok(&reply));
+        }
+    }
+
     fn learn_dentry(&self, dir: InodeId, name: &Name, dentry: &Dentry) {
         if dir.is_frozen() {
             let name = name.clone();
@@ -152,6 +173,40 @@ fn frozen_subject(query: &Q) -> Option<InodeId> {
 }
 
 impl Inner {
+    /// Returns the file that a frozen one is a copy of, if its shard tells that. Any other file is
+    /// its own source.
+    pub(crate) async fn source_of(&self, file: InodeId) -> InodeId {
+        if !file.is_frozen() {
+            return file;
+        }
+        let known = || self.frozen.sources.lock().get(&file).copied();
+        if known().is_none() {
+            Box::pin(self.fetch_sources(vec![file])).await;
+        }
+        known().unwrap_or(file)
+    }
+
+    /// Learns the sources of frozen files with one query, unless the cluster fails.
+    pub(crate) async fn fetch_sources(&self, mut files: Vec<InodeId>) {
+        let Some(inner) = self.shared_handle() else {
+            return;
+        };
+        let client = Client {
+            inner,
+            timeout: self.config.timeout,
+            quota_rule: QuotaRule::Strict,
+        };
+        files.retain(|file| !self.frozen.sources.lock().contains_key(file));
+        let sources = match client.describe_frozen(&files).await {
+            Ok(found) => found.into_iter().map(|it| it.source).collect(),
+            // An identity with users may not ask. Its snapshots have keys of their own.
+            Err(ClientError::Refused(_)) => files.clone(),
+            Err(_) => Vec::new(),
+        };
+        let mut known = self.frozen.sources.lock();
+        (files.into_iter().zip(sources)).for_each(|(file, source)| known.insert(file, source));
+    }
+
     /// Answers a query about an inode from the cache, or else asks its shard.
     pub(crate) async fn query_cached<T: TryFrom<ShardReply>>(
         &self,

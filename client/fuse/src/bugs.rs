@@ -54,6 +54,8 @@ pub enum MountBug {
     EmptyDirectoryUnguarded,
     /// The mount stores the parts of a large append without the turn.
     AppendTorn,
+    /// The mount keeps a range that no process holds although another host wants it.
+    KeptLockNotReturned,
 }
 
 pub(crate) fn planted(bug: MountBug) -> bool {

@@ -88,7 +88,25 @@ impl FileLocks {
 
     /// What this mount holds against other hosts, in as few ranges as possible.
     pub fn ranges(&self) -> Vec<LockRange> {
-        let mut all: Vec<_> = self.0.iter().map(|held| held.range).collect();
+        self.ranges_with(&[])
+    }
+
+    /// Returns true if a mount needs no further ranges for these locks than those that it has.
+    pub fn is_covered_by(&self, granted: &[LockRange]) -> bool {
+        self.0.iter().all(|HeldLock { range, .. }| {
+            granted.iter().any(|it| {
+                it.space == range.space
+                    && it.kind >= range.kind
+                    && it.first <= range.first
+                    && range.last <= it.last
+            })
+        })
+    }
+
+    /// Like [`FileLocks::ranges`], together with ranges that the mount keeps.
+    pub fn ranges_with(&self, kept: &[LockRange]) -> Vec<LockRange> {
+        let own = self.0.iter().map(|held| held.range);
+        let mut all = Vec::from_iter(own.chain(kept.iter().copied()));
         all.sort_by_key(|range| (range.space, range.kind, range.first));
         all.dedup_by(|next, kept| {
             let joins = (next.space, next.kind) == (kept.space, kept.kind)

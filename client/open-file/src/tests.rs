@@ -86,6 +86,10 @@ fn unlock_and_conversion_split_a_lock() {
     let filled = after(&split, take(2, record(10, 19, Exclusive)));
     assert_eq!(filled.ranges(), whole.ranges());
     assert_eq!(after(&filled, LockRequest::Release(2)), split);
+
+    assert!(split.is_covered_by(&whole.ranges()) && converted.is_covered_by(&whole.ranges()));
+    assert!(!whole.is_covered_by(&ends) && !whole.is_covered_by(&[record(0, 99, Shared)]));
+    assert!(whole.is_covered_by(&split.ranges_with(&[record(5, 19, Exclusive)])));
 }
 
 #[test]

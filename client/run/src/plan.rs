@@ -215,11 +215,15 @@ fn meta_spec(
     peers: &[SocketAddr],
 ) -> ProcessSpec {
     let name = format!("{prefix}{id}");
+    // The replicas share this machine, and the coordinator has little to do.
+    let cores = eggs_obs::server_threads().filter(|_| program == ServerProgram::Shard);
+    let threads = (cores.map_or(1, usize::from) / peers.len()).max(1);
     let args = vec![
         format!("--id={id}"),
         format!("--dir={}", inputs.layout.data_dir(&name).display()),
         format!("--listen={}", peers[id]),
         METRICS.into(),
+        format!("--threads={threads}"),
         format!("--peers={}", numbered_addresses(peers)),
         format!("--registry={}", address_list(&inputs.addresses.registry)),
         secret_option(inputs.layout, &name),

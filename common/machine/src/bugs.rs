@@ -125,6 +125,8 @@ AncestorsNotTraced,
     SharedLeaseNotAwaited,
     /// A snapshot appears or vanishes during a lease of its directory.
     CatalogLeaseNotAwaited,
+    /// A change does not wait for the path leases of its directory.
+    PathLeaseNotAwaited,
     /// A new leader does not wait for the long leases that its predecessor has granted.
     LongLeaseForgotten,
     /// A request does not wait for the owner of a draft.

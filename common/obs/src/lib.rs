@@ -27,6 +27,6 @@ pub use metrics::{
     Counter, CounterBy, Family, FloatGauge, Gauge, GaugeBy, Histogram, HistogramBy, Measure,
     Metrics, SingleLabel,
 };
-pub use program::{ONE_THREAD, run_program};
+pub use program::{ONE_THREAD, run_program, server_threads};
 pub use prometheus_client;
 pub use version::version_text;

@@ -16,6 +16,12 @@ use crate::LogOptions;
 /// For [`run_program`]: all tasks run on the main thread.
 pub const ONE_THREAD: Option<NonZeroUsize> = NonZeroUsize::new(1);
 
+/// The default number of threads of a server: one for each core, and at most eight.
+pub fn server_threads() -> Option<NonZeroUsize> {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    NonZeroUsize::new(cores.min(8))
+}
+
 /// Starts the log and a runtime, by default with one thread per core, and runs `serve`. SIGTERM
 /// and SIGINT cancel its token. Prints a failure to standard error as one sentence.
 pub fn run_program<F: Future<Output = Result<()>>>(

@@ -113,6 +113,12 @@ pub const LEASED_RANGES: Feature = Feature {
     since: FeatureLevel(2),
 };
 
+/// A mount keeps the locks that its programs have ended, until another host wants them (ADR 128).
+pub const RECALLED_LOCKS: Feature = Feature {
+    name: "recalled locks",
+    since: FeatureLevel(2),
+};
+
 /// The levels that a program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelRange {

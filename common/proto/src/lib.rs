@@ -89,7 +89,7 @@ pub use inode::{InodeId, InodeKind, NotAnInodeId};
 pub use level::{
     CLEARED_PRIVILEGES, Feature, FeatureLevel, HOLDS_OF_IDENTITIES, INHERITANCE_WITH_ACL,
     KEPT_SETTINGS, LEASED_RANGES, LEVELED_COMMANDS, LEVELS, LevelChange, LevelRange,
-    SHARED_DOMAINS, SHARED_TURNS,
+    RECALLED_LOCKS, SHARED_DOMAINS, SHARED_TURNS,
 };
 pub use limits::*;
 pub use map::{ClusterMap, DiskInfo, DiskState, GroupInfo, NodeInfo};

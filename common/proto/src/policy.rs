@@ -342,7 +342,7 @@ impl ExtentPlan {
 const MIB: u64 = 1 << 20;
 
 impl Default for PolicySet {
-    /// The defaults of 0.3.0. Files of all sizes survive the loss of any four failure domains.
+    /// With the schemes of 0.3.0, files of all sizes survive the loss of any four failure domains.
     /// Small extents are copies on flash. Deleted files can be restored for a day.
     fn default() -> Self {
         let row = |extent_bytes_max, data, parity| ExtentRow {
@@ -364,7 +364,7 @@ impl Default for PolicySet {
                 flash_bytes_max: MIB,
             },
             stripe: StripePolicy {
-                stripe_bytes: MIB as u32,
+                stripe_bytes: 20 * MIB as u32, // a disk is read in pieces of about 2 MiB
             },
             inline: InlinePolicy {
                 inline_bytes_max: 4096,
@@ -553,8 +553,8 @@ mod tests {
             1 KB: in the metadata
             10 KB: 1 x 1+4 on FLASH, 1 stripes, cells of 12 KiB; 61440 bytes on disks, 614 %
             1 MB: 1 x 4+4 on FLASH, 1 stripes, cells of 248 KiB; 2031616 bytes on disks, 203 %
-            10 MB: 1 x 10+4 on HDD, 8 stripes, cells of 124 KiB; 14221312 bytes on disks, 142 %
-            1 GB: 47 x 10+4 on HDD, 20 stripes, cells of 104 KiB + 1 x 10+4 on HDD, 13 stripes, cells of 108 KiB; 1421615104 bytes on disks, 142 %
+            10 MB: 1 x 10+4 on HDD, 1 stripes, cells of 980 KiB; 14049280 bytes on disks, 140 %
+            1 GB: 47 x 10+4 on HDD, 1 stripes, cells of 2048 KiB + 1 x 10+4 on HDD, 1 stripes, cells of 1404 KiB; 1400053760 bytes on disks, 140 %
         "#]].assert_eq(&lines.concat());
     }
 

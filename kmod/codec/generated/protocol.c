@@ -320,6 +320,8 @@ void wire_put_lock_space(struct eggs_writer *w, const struct wire_lock_space *v)
 		break;
 	case wire_lock_space_is_open:
 		break;
+	case wire_lock_space_is_recall:
+		break;
 	default:
 		w->bad = true;
 	}
@@ -1836,6 +1838,8 @@ void wire_get_lock_space(struct eggs_reader *r, struct wire_lock_space *v)
 	case wire_lock_space_is_turn:
 		break;
 	case wire_lock_space_is_open:
+		break;
+	case wire_lock_space_is_recall:
 		break;
 	default:
 		eggs_reader_fail(r);

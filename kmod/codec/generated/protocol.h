@@ -387,6 +387,7 @@ enum {
 	wire_lock_space_is_record = 1,
 	wire_lock_space_is_turn = 2,
 	wire_lock_space_is_open = 3,
+	wire_lock_space_is_recall = 4,
 };
 
 struct wire_lock_space {

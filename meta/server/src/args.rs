@@ -49,9 +49,9 @@ pub struct ServerArgs {
     /// Address for /metrics and /health
     #[arg(long, value_parser = HostAddress::parse_own)]
     pub http: Option<SocketAddr>,
-    /// Number of threads that serve requests
-    #[arg(long, default_value = "1")]
-    pub threads: std::num::NonZeroUsize,
+    /// Threads that serve requests [default: one for each core, at most 8]
+    #[arg(long, value_name = "N")]
+    pub threads: Option<std::num::NonZeroUsize>,
     /// Time between Raft heartbeats. All servers in --peers need the same value
     #[arg(long, value_name = "DURATION", default_value = "100ms")]
     #[arg(value_parser = parse_within(parse_duration, "10ms"..="10s"))]
@@ -148,7 +148,8 @@ fn main(
     start: impl AsyncFnOnce(ServerConfig) -> anyhow::Result<RunningServer>,
 ) -> ExitCode {
     let args: ServerArgs = eggs_obs::parse_options(program);
-    eggs_obs::run_program(program, args.log, Some(args.threads), async |signal| {
+    let threads = args.threads.or_else(eggs_obs::server_threads);
+    eggs_obs::run_program(program, args.log, threads, async |signal| {
         let config = args.into_config(role)?;
         let running = tokio::select! {
             running = start(config) => running?,
@@ -183,7 +184,7 @@ mod tests {
     fn peers_are_numbered() {
         let args = parse(&["--peers=0=127.0.0.1:7000,1=127.0.0.1:7001"]).unwrap();
         assert_eq!(args.peers[1].1.to_string(), "127.0.0.1:7001");
-        assert_eq!((args.registry.len(), args.threads.get()), (2, 1));
+        assert_eq!((args.registry.len(), args.threads), (2, None));
         for bad in [
             "--peers=127.0.0.1:7000",
             "--peers=x=127.0.0.1:1",

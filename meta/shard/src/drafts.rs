@@ -1,8 +1,8 @@
 //! What the leader needs to know about drafts, to recall them from their owners (ADR 67).
 
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::shard::DraftTerms;
-use eggs_proto::{InodeId, Name, ShardId};
+use eggs_proto::shard::{DraftTerms, LockRange, SetLocks};
+use eggs_proto::{InodeId, Name, ShardId, Time};
 
 use crate::records::InodeRecord;
 use crate::state::StateReader;
@@ -16,6 +16,14 @@ pub enum DraftSubject {
     File(InodeId),
     /// The delegation of a directory. Its holder counts as the owner of a draft.
     Delegation(InodeId),
+    /// The locks of a file that a client wants. Each holder that is in their way counts as the
+    /// owner of a draft, if it answers recalls.
+    Locks {
+        file: InodeId,
+        client: u64,
+        wanted: Vec<LockRange>,
+        now: Time,
+    },
 }
 
 /// The owners of the drafts that would change the subject, each once. Abandoned drafts have none.
@@ -28,6 +36,19 @@ pub fn draft_owners(
     let drafts = match subject {
         DraftSubject::Delegation(dir) => {
             return Ok(Vec::from_iter(read.delegation(*dir)?.map(|it| it.holder)));
+        }
+        DraftSubject::Locks {
+            file,
+            client,
+            wanted,
+            now,
+        } => {
+            let mut holders = read.other_locks(*file, *client, *now)?;
+            holders.retain(|held| {
+                held.ranges.contains(&LockRange::RECALLABLE) && held.find_conflict(wanted).is_some()
+            });
+            let owners = holders.iter().map(|it| SetLocks::recall_owner(it.client));
+            return Ok(owners.collect());
         }
         DraftSubject::Directory(inode) | DraftSubject::File(inode) => read.drafts(*inode)?,
         DraftSubject::Name(dir, name) => {

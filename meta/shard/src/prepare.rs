@@ -59,7 +59,7 @@ pub fn prepare_command(
     if let Err(refusal) = check_origin(&change, context.origin) {
         return Ok(Err(refusal));
     }
-    if change.needs_shared_domains() && !context.map.level.permits(&SHARED_DOMAINS) {
+    if !change.fits_level(context.map.level) {
         return Ok(Err(Refusal::Unsupported)); // older replicas could not decode it
     }
     let (read, level) = (StateReader::new(shard, store), context.map.level);

@@ -2,10 +2,14 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use eggs_harness::{ClusterOptions, ExtraMount, TestCluster};
+use eggs_client::{Client, ClientConfig};
+use eggs_harness::{ClusterOptions, ExtraMount, TestCluster, eventually};
+use eggs_proto::{InodeId, Name};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rand::SeedableRng as _;
 use rand::seq::SliceRandom as _;
 
@@ -51,6 +55,11 @@ fn read_epoch(dir: &Path, names: &[PathBuf], seed: u64) -> Result<()> {
     })
 }
 
+fn count_queries(cluster: &TestCluster, work: impl FnOnce() -> Result<()>) -> Result<u64> {
+    let name = |kind| format!("eggs_shard_client_requests_total{{kind=\"{kind}\"");
+    cluster.count_during(&QUERY_KINDS.map(name), work)
+}
+
 /// Fails if `work` costs more than `budget` queries.
 fn demand(
     cluster: &TestCluster,
@@ -58,9 +67,8 @@ fn demand(
     budget: f64,
     work: impl FnOnce() -> Result<()>,
 ) -> Result<()> {
-    let name = |kind| format!("eggs_shard_client_requests_total{{kind=\"{kind}\"");
     let began = Instant::now();
-    let queries = cluster.count_during(&QUERY_KINDS.map(name), work)?;
+    let queries = count_queries(cluster, work)?;
     let limit = budget + PATH_RENEWALS + QUERIES_PER_SECOND * began.elapsed().as_secs_f64();
     eprintln!("{what}: {queries} queries of {limit:.0}");
     ensure!(queries as f64 <= limit, "{what}: {queries} > {limit:.0}");
@@ -89,12 +97,10 @@ fn train_from_one_directory(count: usize) -> Result<()> {
     for place in ["data", "data/.snapshots/v1"] {
         let mount = new_mount(&cluster)?;
         let dir = mount.point().join(place);
-        // In a snapshot, the first lookup does not bring the extents yet.
-        let first = if place == "data" { all } else { 2.0 * all };
         demand(
             &cluster,
             &format!("first epoch in {place}"),
-            first + path,
+            all + path,
             || read_epoch(&dir, &names, 1),
         )?;
         demand(
@@ -148,4 +154,118 @@ fn samples_of_many_directories_keep_their_budgets() -> Result<()> {
     demand(&cluster, "second epoch", 0.1 * all, || {
         read_epoch(&dir, &names, 2)
     })
+}
+
+#[test]
+fn a_first_path_costs_its_depth_and_one_query() -> Result<()> {
+    let cluster = TestCluster::start(ClusterOptions::small())?;
+    let path = PathBuf::from("b/c/d/e/f/sample");
+    upload(&cluster, "/a", std::slice::from_ref(&path))?;
+    // On a starved machine, a lease may end between two steps of the path.
+    eventually(Duration::from_secs(120), || {
+        let mount = new_mount(&cluster)?;
+        let stat = || Ok(fs::metadata(mount.point().join("a").join(&path)).map(drop)?);
+        let queries = count_queries(&cluster, stat)?;
+        ensure!(queries <= 7 + 1, "{queries} queries");
+        Ok(())
+    })
+}
+
+#[test]
+fn samples_keep_their_budgets_while_another_host_writes_into_a_parent() -> Result<()> {
+    /// A change of the parent costs each reader a new lease, and queries while it is under way.
+    const QUERIES_PER_FILE: f64 = 20.0;
+    const WRITER_PAUSE: Duration = Duration::from_millis(250);
+    let cluster = TestCluster::start(ClusterOptions::small())?;
+    let names = Vec::from_iter((0..10_000).map(|it| PathBuf::from(format!("data/{it}.npy"))));
+    upload(&cluster, "/job", &names)?;
+    let (mount, is_over) = (new_mount(&cluster)?, AtomicBool::new(false));
+    let (here, there) = (mount.point().join("job"), cluster.mount().join("job"));
+    let write = || {
+        let mut log = fs::File::create(there.join("log"))?;
+        for step in (0..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
+            std::io::Write::write_all(&mut log, b"step\n")?;
+            log.sync_all()?;
+            fs::write(there.join(format!("step{step}")), "")?;
+            fs::create_dir(there.join(format!("run{step}")))?;
+            ensure!(here.join(format!("run{step}")).is_dir());
+            ensure!(fs::metadata(&here)?.modified()? == fs::metadata(&there)?.modified()?);
+            std::thread::sleep(WRITER_PAUSE);
+        }
+        Ok(())
+    };
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(write);
+        let epochs = [(1, 1.0), (2, 0.1)]
+            .into_iter()
+            .try_for_each(|(epoch, budget)| {
+                let began = Instant::now();
+                let queries = count_queries(&cluster, || read_epoch(&here, &names, epoch))? as f64;
+                let files = began.elapsed().div_duration_f64(WRITER_PAUSE);
+                // A slow machine meets more changes for each sample.
+                let limit = (budget * names.len() as f64).max(2.0 * QUERIES_PER_FILE * files);
+                eprintln!("epoch {epoch}: {queries} queries of {limit:.0}");
+                ensure!(
+                    queries <= limit.min(names.len() as f64),
+                    "{queries} queries"
+                );
+                Ok(())
+            });
+        is_over.store(true, Ordering::Relaxed);
+        epochs.and(writer.join().expect("the writer does not panic"))
+    })
+}
+
+#[test]
+fn a_stat_costs_no_more_on_a_thousand_hosts_than_on_eight() -> Result<()> {
+    const STATS: usize = 20;
+    let cluster = TestCluster::start(ClusterOptions::small())?;
+    upload(&cluster, "/data", &["sample".into()])?;
+    let (data, sample) = (Name::new("data")?, Name::new("sample")?);
+    let runtime = tokio::runtime::Runtime::new()?;
+    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
+    let current = limit.maximum;
+    rustix::process::setrlimit(
+        rustix::process::Resource::Nofile,
+        rustix::process::Rlimit { current, ..limit },
+    )?;
+    let connect = async |_| {
+        let mut config =
+            ClientConfig::new(vec![cluster.registry()], cluster.credentials()?, "host");
+        config.accepts_long_leases = true;
+        anyhow::Ok(Client::connect(config).await?)
+    };
+    let hosts = stream::iter(0..1000).map(connect).buffered(16);
+    let hosts: Vec<Client> = runtime.block_on(hosts.try_collect())?;
+    let stat = async |host: &Client| {
+        let dir = host.lookup(InodeId::ROOT, &data).await?.inode;
+        anyhow::Ok(host.lookup(dir, &sample).await?)
+    };
+    // Each host stats in turn, so the time between two stats exceeds a short lease.
+    let cost_of_stat = |hosts: &[Client]| {
+        let queries = count_queries(&cluster, || {
+            for _ in 0..STATS {
+                let round = stream::iter(hosts).map(stat).buffer_unordered(16);
+                runtime.block_on(round.try_for_each(async |_| Ok(())))?;
+                std::thread::sleep(Duration::from_millis(150));
+            }
+            Ok(())
+        })?;
+        anyhow::Ok(queries as f64 / (STATS * hosts.len()) as f64)
+    };
+    std::thread::sleep(SETTLING);
+    eventually(Duration::from_secs(300), || {
+        let (few, many) = (cost_of_stat(&hosts[..8])?, cost_of_stat(&hosts)?);
+        eprintln!("queries for a stat: {few:.2} on 8 hosts, {many:.2} on 1,000");
+        // Each host renews two leases every 4.5 seconds, which a round may or may not include.
+        ensure!(many <= few.max(4.0 / STATS as f64), "{many} > {few}");
+        Ok(())
+    })?;
+
+    fs::write(cluster.mount().join("data/sample"), "longer content")?;
+    for host in &hosts {
+        let seen = runtime.block_on(stat(host))?.attributes;
+        ensure!(seen.is_some_and(|it| it.size == 14), "{seen:?}");
+    }
+    Ok(())
 }

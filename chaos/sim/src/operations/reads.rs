@@ -81,6 +81,9 @@ impl Act {
         let snapshots = sim.with(|world| world.oracle.published_snapshots());
         let snapshot = random.pick(&snapshots).filter(|_| random.below(2) == 0);
         let dir = snapshot.map_or(dir, |id| id.tree);
+        if random.below(4) == 0 {
+            return self.lease_path(random, client, dir).await;
+        }
         let group = GroupId::of_shard(dir.shard());
         let late_commits = || sim.with(|world| world.group(group).late_commits);
         let (mut known, mut told) = (0, Vec::new());
@@ -132,6 +135,49 @@ impl Act {
             }
             if is_long {
                 break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Holds path leases, and uses each just before it ends or the client answers its recall.
+    async fn lease_path(&self, random: &mut Random, client: u64, dir: InodeId) -> Outcome<()> {
+        let (sim, group) = (&self.client.sim, GroupId::of_shard(dir.shard()));
+        let late_commits = || sim.with(|world| world.group(group).late_commits);
+        let recall_owner = (random.below(4) > 0).then_some(client);
+        let poll = |answered, deadline_us| {
+            let (owner, shard) = (client, dir.shard());
+            let request = ShardRequest::AwaitRecall(RecallRequest { owner, answered });
+            self.client.send(shard, request, deadline_us)
+        };
+        for _ in 0..random.between(1, 8) {
+            let (asked_us, late) = (sim.now_us(), late_commits());
+            let request = ShardRequest::Lease(LeaseRequest {
+                client,
+                dir,
+                known: 0,
+                names_max: u32::MAX,
+                detail: LeaseDetail::Path,
+                recall_owner,
+            });
+            let reply = self.client.send(dir.shard(), request, self.deadline_us);
+            let ShardReply::Leased(Some(lease)) = reply.await? else {
+                continue;
+            };
+            let last_us = asked_us + u64::from(lease.ms) * 1000 - 1;
+            let recall = match poll(None, last_us).await {
+                Ok(ShardReply::Recall(recall)) => recall,
+                Ok(_) | Err(_) => None,
+            };
+            if let Some(left_us) = last_us.checked_sub(sim.now_us()) {
+                sim.sleep_us(if recall.is_some() { 0 } else { left_us })
+                    .await;
+                if late_commits() == late {
+                    sim.with(|world| world.watch_path_lease(&lease));
+                }
+            }
+            if let Some(recall) = recall {
+                let _next = poll(Some(recall.id), sim.now_us() + LEASE_MS * 100).await;
             }
         }
         Ok(())

@@ -3,7 +3,8 @@
 use eggs_authorize::QuotaVerdict;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    CommitContent, HashRange, LeasedName, ShardChange as C, ShardQuery, ShardReply, ShardRequest,
+    CommitContent, HashRange, Lease, LeasedName, LeasedNames, ShardChange as C, ShardQuery,
+    ShardReply, ShardRequest,
 };
 use eggs_proto::{AccessRight, ClientIdentity, InodeId, Quota, RECALL_MS};
 
@@ -63,6 +64,26 @@ impl World {
             let current = self.peek(inode.shard(), &ShardQuery::Stat { inode });
             if current != Ok(ShardReply::Attributes(told.attributes)) {
                 self.violate(|| format!("{told:?} has become {current:?} during a lease"));
+            }
+        }
+    }
+
+    /// A client answers from a path lease that still lasts.
+    pub(crate) fn watch_path_lease(&mut self, lease: &Lease) {
+        self.coverage.hit("a path lease was used");
+        let dir = lease.attributes.inode;
+        let current = self.peek(dir.shard(), &ShardQuery::Stat { inode: dir });
+        if current != Ok(ShardReply::Attributes(lease.attributes)) {
+            self.violate(|| format!("{lease:?} has become {current:?} during a path lease"));
+        }
+        let LeasedNames::Subdirectories(names) = &lease.names else {
+            return;
+        };
+        for LeasedName { name, inode, .. } in names {
+            let known = self.oracle.names.directories.get(&dir);
+            let mut entries = known.into_iter().flat_map(|known| &known.entries);
+            if !entries.any(|((_, other), at)| (other, at) == (name, inode)) {
+                self.violate(|| format!("{name} has left {dir} during a path lease"));
             }
         }
     }

@@ -316,7 +316,7 @@ mod tests {
                 "retention: keep 1d",
                 "extent: 64K=1+4,1M=4+4,20M=10+4",
                 "class: flash up to 1M, then HDD",
-                "stripe: 1M",
+                "stripe: 20M",
                 "inline: up to 4K",
                 "hdd: not by age",
                 "edit: append",

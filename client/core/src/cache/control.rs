@@ -99,9 +99,10 @@ impl ReadCache {
         };
         let (mut pieces, mut coverage, mut extents) =
             (Vec::new(), CacheCoverage::default(), 0..STEPS_MAX);
+        let source = file.source_inode().await;
         while offset < file.size() && pieces.len() < STEPS_MAX && extents.next().is_some() {
             let extent = file.extent_at(offset).await.map_err(io::Error::other)?;
-            if let Some(key) = ContentKey::for_extent(file.inode(), &extent) {
+            if let Some(key) = ContentKey::for_extent(source, &extent) {
                 let skipped = extent.skipped_bytes();
                 let all = PieceRange::split(key, skipped..skipped.saturating_add(extent.size));
                 pieces.extend(all.map(|it| (extent.clone(), it)));

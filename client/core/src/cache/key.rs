@@ -2,7 +2,9 @@
 //!
 //! The key is a hash of all metadata that determine the bytes of an extent: file, offset, size,
 //! layout, and the checksums of its data blocks. Repair, draining and slicing change none. Ids
-//! alone would not do, because a restored or another cluster assigns them again.
+//! alone would not do, because a restored or another cluster assigns them again. Checksums alone
+//! would not do either, because a writer can choose them. A frozen file counts as the file that it
+//! is a copy of.
 
 use eggs_proto::{Extent, ExtentBody, InodeId};
 use xxhash_rust::xxh64::xxh64;

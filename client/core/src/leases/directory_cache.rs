@@ -9,6 +9,7 @@ mod catalog;
 mod demand;
 mod names;
 mod own_changes;
+mod paths;
 
 pub(crate) use demand::{NamesOffer, WantedNames};
 pub(crate) use names::NameState;
@@ -19,7 +20,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::shard::{
-    Dentry, DirectoryCursor, HashRange, Lease, LeaseDetail, LeasedFile, LeasedName, ListEntry,
+    Dentry, DirectoryCursor, HashRange, Lease, LeaseDetail, LeasedFile, LeasedName, LeasedNames,
+    ListEntry,
 };
 use eggs_proto::{
     Attributes, Extent, FileTime, InodeId, LEASE_MS, LEASED_NAMES_MAX, LEASES_MAX, Name, NameHash,
@@ -30,6 +32,8 @@ use super::file_cache::{CachedFile, FileCache, FileOrigin, UnfinishedChanges};
 use crate::Page;
 use demand::{Miss, NameDemand, PAGE_NAMES_MAX};
 use names::{CachedName, KnownNames, name_key};
+use paths::PathDemand;
+pub(crate) use paths::PathLease;
 
 /// The client asks for a lease after this many uses of a directory within [`HEAT`].
 const NEEDED_MIN: u32 = 3;
@@ -39,7 +43,7 @@ const PROLONG: Duration = Duration::from_millis(20);
 /// Pause after the shard refused a lease.
 const REFUSED: Duration = Duration::from_secs(1);
 /// Maximum number of directories, and of names in all of them. Beyond that, idle ones are dropped.
-const DIRECTORIES_MAX: usize = 4096;
+const DIRECTORIES_MAX: usize = 1 << 16;
 const NAMES_MAX: usize = if cfg!(test) { 10 } else { 1 << 20 };
 
 #[derive(Debug, Default)]
@@ -49,6 +53,8 @@ pub(crate) struct DirectoryCache {
     /// The directories that were used last, each with the time.
     recent: VecDeque<(InodeId, Duration)>,
     names: usize,
+    /// The directories that were not idle when the cache last made room.
+    kept: usize,
     /// Logical clock that orders queries, answers and ends of changes.
     clock: u64,
 }
@@ -62,6 +68,9 @@ struct CachedDirectory {
     /// Id of the lease, and the logical time since which no other client changed the directory.
     lease: u64,
     since: u64,
+    /// True if it is a path lease. That covers no file and no free name.
+    is_path: bool,
+    paths: PathDemand,
     /// The logical time at which the client has asked for the first reply with this id.
     first_asked: u64,
     /// End of a delegation to this client; zero without one.
@@ -110,6 +119,8 @@ pub(crate) struct QueryStamp(u64);
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DirectoryUse<'a> {
     Attributes,
+    /// The attributes, for a kernel that is likely to go on along a path.
+    Passage,
     FileAttributes,
     Lookup(&'a Name),
     /// The names after a position.
@@ -132,15 +143,20 @@ pub(crate) struct WantedLease {
     lease: u64,
     /// `None` for a renewal. That brings the names of a small directory only if they have changed.
     names: Option<WantedNames>,
+    /// Set if a path lease will do.
+    pub(crate) path: Option<PathLease>,
 }
 
 impl WantedLease {
     pub(crate) const fn is_renewal(&self) -> bool {
-        self.lease != 0 && self.names.is_none()
+        self.lease != 0 && self.names.is_none() && self.path.is_none()
     }
 
     /// The fields `known`, `names_max` and `detail` of the request.
     pub(crate) const fn to_fields(self, offer: NamesOffer) -> (u64, u32, LeaseDetail) {
+        if self.path.is_some() {
+            return (self.lease, PAGE_NAMES_MAX, LeaseDetail::Path);
+        }
         let Some(WantedNames {
             hashes,
             with_extents,
@@ -195,7 +211,7 @@ impl CachedDirectory {
         self.is_held
             && now < self.delegated_until
             && match used {
-                DirectoryUse::Attributes => true,
+                DirectoryUse::Attributes | DirectoryUse::Passage => true,
                 DirectoryUse::Lookup(name) => {
                     !matches!(self.name_state(dir, name), NameState::Inode(inode, _) if !inode.is_directory())
                 }
@@ -205,8 +221,8 @@ impl CachedDirectory {
             }
     }
 
-    fn is_idle(&self, now: Duration) -> bool {
-        !self.is_leased(now) && self.asking == 0 && self.changes == 0
+    fn is_idle(&self, now: Duration, dir: InodeId) -> bool {
+        (!self.is_leased(now) || dir.is_frozen()) && self.asking == 0 && self.changes == 0
     }
 
     /// Returns true if the answer to this query is still valid, except for changes of this client.
@@ -220,6 +236,8 @@ impl CachedDirectory {
             _ if self.changing.contains_key(name) => NameState::Unknown,
             // Listings leave `.snapshots` out.
             NameState::Free if name.is_catalog() => NameState::Unknown,
+            stands @ NameState::Inode(inode, _) if inode.is_directory() => stands,
+            _ if self.is_path => NameState::Unknown,
             stands => stands,
         }
     }
@@ -260,7 +278,7 @@ impl CachedDirectory {
                 .filter(|it| it.origin.listing == self.since)
         };
         match used {
-            DirectoryUse::Attributes | DirectoryUse::FileAttributes => None,
+            DirectoryUse::Attributes | DirectoryUse::Passage | DirectoryUse::FileAttributes => None,
             DirectoryUse::Listing(after) => {
                 let is_miss = self.changing.is_empty() && self.list_names(after, 1).is_none();
                 is_miss.then_some(Miss::Listing(first_hash(after)))
@@ -322,6 +340,12 @@ impl CachedDirectory {
         files
     }
 
+    /// What the cache has of the names that this client is changing.
+    fn states_of_changing(&self, dir: InodeId) -> Vec<NameState> {
+        let keys = self.changing.keys().map(|name| name_key(dir, name));
+        keys.map(|key| self.names.state_of(&key)).collect()
+    }
+
     /// Forgets the names, and begins the lease `id` at the logical time `since`.
     fn restart(&mut self, id: u64, asked: u64, since: u64) {
         (self.lease, self.first_asked, self.since) = (id, asked, since);
@@ -360,9 +384,13 @@ impl DirectoryCache {
         }
         *times += 1;
         // A renewal costs no more than the query that it saves.
-        let is_worth_it = *times >= NEEDED_MIN || directory.lease != 0 || directory.is_own;
-        let is_ending = now + PROLONG >= directory.until;
+        let is_renewal = directory.lease != 0 && !directory.is_path;
+        let is_worth_it = *times >= NEEDED_MIN || is_renewal || directory.is_own;
         let miss = directory.find_miss(dir, used, &self.files);
+        let is_ending = match directory.is_path {
+            true => now >= directory.until || miss.is_some(),
+            false => now + PROLONG >= directory.until,
+        };
         let names = miss.and_then(|it| directory.demand.count_miss(now, it, directory.size, offer));
         // Several threads of a program may each miss another name of a large directory.
         let is_wanted = match names {
@@ -370,19 +398,23 @@ impl DirectoryCache {
             Some(_) => directory.asking == 0,
             None => directory.asking == 0 && is_worth_it && is_ending,
         };
-        if !is_wanted || now < directory.refused_until {
-            return None;
-        }
+        let path = match used {
+            _ if is_wanted && now >= directory.refused_until => None,
+            DirectoryUse::Passage => Some(directory.choose_path_lease(now)?),
+            _other => return None,
+        };
         directory.asking += 1;
         if let Some(names) = names {
             directory.demand.note_request(now, names);
         }
-        let lease = directory.lease;
+        let is_same_kind = path.is_some() == directory.is_path;
+        let lease = if is_same_kind { directory.lease } else { 0 };
         self.files.begin_request(dir);
         Some(WantedLease {
             query_stamp: self.query_stamp(),
             lease,
             names,
+            path,
         })
     }
 
@@ -400,7 +432,10 @@ impl DirectoryCache {
             .filter(|(dir, used)| dir.shard() == shard && now < *used + period * 3 / 2);
         let renew = |&(dir, _): &(InodeId, Duration)| {
             let it = self.directories.get_mut(&dir)?;
-            let is_due = it.lease != 0 && it.until < now + period / 2 && it.refused_until <= now;
+            let is_due = it.lease != 0
+                && !it.is_path
+                && it.until < now + period / 2
+                && it.refused_until <= now;
             // A delegated directory would have to send its queued changes first.
             (is_due && it.asking == 0 && it.delegated_until.is_zero()).then_some(())?;
             it.asking += 1;
@@ -409,6 +444,7 @@ impl DirectoryCache {
                 query_stamp,
                 lease: it.lease,
                 names: None,
+                path: None,
             };
             Some((dir, wanted))
         };
@@ -461,8 +497,13 @@ impl DirectoryCache {
             return Vec::new();
         };
         directory.asking = directory.asking.saturating_sub(1);
-        let Some(lease) = lease else {
+        let is_path = sent.wanted.path.is_some();
+        if is_path {
+            directory.paths.note_answer(now, lease.as_ref());
+        } else if lease.is_none() {
             directory.refused_until = now + REFUSED;
+        }
+        let Some(lease) = lease else {
             return Vec::new();
         };
         // Replies may overtake each other. One with another id is the later one only if the client
@@ -478,10 +519,18 @@ impl DirectoryCache {
         self.names -= directory.names.weight();
         if is_anew {
             directory.restart(lease.id, query_stamp.0, self.clock);
+            directory.is_path = is_path;
+        }
+        let changing = directory.states_of_changing(sent.dir);
+        if let LeasedNames::Subdirectories(names) = &lease.names {
+            directory.learn_subdirectories(sent.dir, names, query_stamp.0);
         }
         let told = lease.names.into_range();
         let files = told.map(|told| directory.learn_range(sent.dir, told, query_stamp.0));
         self.names += directory.names.weight();
+        if changing != directory.states_of_changing(sent.dir) {
+            directory.attributes = None; // the reply may have a change that their size lacks
+        }
         directory.size = lease.attributes.size;
         if directory.recalled < query_stamp.0 {
             let until = sent.asked + Duration::from_millis(lease.ms.into());
@@ -568,6 +617,7 @@ impl DirectoryCache {
         let directory = self
             .covering_dir(inode)
             .and_then(|dir| self.directories.get(&dir));
+        let directory = directory.filter(|it| !it.is_path); // its recall ends it at once
         let left = directory.map_or(Duration::ZERO, until).saturating_sub(now);
         left.min(Duration::from_millis(LEASE_MS))
     }
@@ -650,10 +700,11 @@ impl DirectoryCache {
 
     /// Drops idle directories if the cache is full, and all names if that is not enough.
     fn make_room(&mut self, now: Duration, dir: InodeId) {
-        let is_full = self.directories.len() >= DIRECTORIES_MAX;
+        let is_full = self.directories.len() >= DIRECTORIES_MAX.max(2 * self.kept);
         if (is_full && !self.directories.contains_key(&dir)) || self.names >= NAMES_MAX {
             self.directories
-                .retain(|_, directory| !directory.is_idle(now));
+                .retain(|dir, directory| !directory.is_idle(now, *dir));
+            self.kept = self.directories.len();
             let kept = self.directories.values();
             self.names = kept.map(|directory| directory.names.weight()).sum();
         }

@@ -5,13 +5,14 @@ use std::time::Duration;
 use eggs_cluster::{Deadline, GroupCall};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    Dentry, DirectoryCursor, LeaseRequest, ShardCall, ShardReply, ShardRequest,
+    Dentry, DirectoryCursor, LeaseRequest, LeasedNames, ShardCall, ShardReply, ShardRequest,
 };
 use eggs_proto::{Attributes, InodeId, LEASE_MS, LEASED_RANGES, Name};
 use futures::future::BoxFuture;
 
 use super::directory_cache::{
-    DirectoryUse, KnownContent, NameState, NamesOffer, QueryStamp, SentLeaseRequest, WantedLease,
+    DirectoryUse, KnownContent, NameState, NamesOffer, PathLease, QueryStamp, SentLeaseRequest,
+    WantedLease,
 };
 use super::{DirectoryLeases, QueueNeed, boot_time};
 use crate::Page;
@@ -87,8 +88,8 @@ impl Client {
 
     /// Like [`Client::list`], but by a lease, for a caller that is going to look the names up.
     ///
-    /// Returns `None` if the directory is being changed or is read-only; then use [`Client::list`].
-    /// Only some entries have attributes.
+    /// Returns `None` if the directory is being changed or is `.snapshots`; then use
+    /// [`Client::list`]. Only some entries have attributes.
     pub async fn list_leased(
         &self,
         dir: InodeId,
@@ -143,8 +144,13 @@ impl Inner {
         inode: InodeId,
         deadline: Deadline,
     ) -> Option<Attributes> {
+        if inode.is_frozen() && inode.is_directory() {
+            return None; // the cache of snapshots has them from the parent
+        }
         let dir = self.leases.0.lock().cache.covering_dir(inode)?;
+        let serves_paths = self.config.accepts_long_leases && self.has_all_leases();
         let used = match inode == dir {
+            true if serves_paths => DirectoryUse::Passage,
             true => DirectoryUse::Attributes,
             false => DirectoryUse::FileAttributes,
         };
@@ -189,6 +195,11 @@ impl Inner {
     /// Drops the cached extents of a file, because a reader has missed one of its blocks.
     pub(crate) fn forget_extents(&self, file: InodeId) {
         self.leases.0.lock().cache.forget_extents(file);
+    }
+
+    /// Returns true if this client gets path leases, and leases of frozen directories.
+    fn has_all_leases(&self) -> bool {
+        self.places.is_none() && self.names_offer() == NamesOffer::Ranges
     }
 
     fn names_offer(&self) -> NamesOffer {
@@ -245,9 +256,11 @@ impl Inner {
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             let (asked, offer, mut wanted) = (boot_time(), self.names_offer(), Vec::new());
+            let is_leasable =
+                |dir: &&InodeId| !dir.is_read_only() || (dir.is_frozen() && self.has_all_leases());
             let (client, recall_owner) = {
                 let mut state = self.leases.0.lock();
-                for &dir in dirs.iter().filter(|dir| !dir.is_read_only()) {
+                for &dir in dirs.iter().filter(is_leasable) {
                     wanted.extend(
                         state
                             .cache
@@ -282,7 +295,7 @@ impl Inner {
                     known,
                     names_max,
                     detail,
-                    recall_owner,
+                    recall_owner: recall_owner.filter(|_| wanted.path != Some(PathLease::Brief)),
                 };
                 (attempt, request)
             };
@@ -321,13 +334,23 @@ impl Inner {
         };
         for mut attempt in attempts {
             let dir = attempt.sent.dir;
-            let Some(lease) = leases.next() else {
+            let Some(mut lease) = leases.next() else {
                 drop(attempt);
                 self.leases.0.lock().cache.forget_refusal(dir);
                 continue;
             };
-            if lease.as_ref().is_some_and(|it| u64::from(it.ms) > LEASE_MS) {
-                self.await_lease_recalls(shard);
+            let is_recallable = attempt.sent.wanted.path == Some(PathLease::Recallable);
+            match &mut lease {
+                Some(lease) if dir.is_frozen() => {
+                    self.frozen.take_directories(lease);
+                    if self.config.cache.is_some() {
+                        Box::pin(self.fetch_sources(files_with_blocks(&lease.names))).await;
+                    }
+                }
+                Some(lease) if is_recallable || u64::from(lease.ms) > LEASE_MS => {
+                    self.await_lease_recalls(shard);
+                }
+                Some(_) | None => {}
             }
             if let Some(parent) = lease.as_ref().and_then(|it| it.inherits_from) {
                 self.policies.note_inheritance(dir, parent);
@@ -335,6 +358,16 @@ impl Inner {
             attempt.lease = lease;
         }
     }
+}
+
+/// The files whose extents a lease has told, unless their content is inline.
+fn files_with_blocks(names: &LeasedNames) -> Vec<InodeId> {
+    let (LeasedNames::All(names) | LeasedNames::Range(_, names)) = names else {
+        return Vec::new();
+    };
+    let files = names.iter().filter_map(|it| it.file.as_ref());
+    let files = files.filter(|it| it.extents.is_some() && it.attributes.physical_bytes > 0);
+    files.map(|it| it.attributes.inode).collect()
 }
 
 /// An attempt to get a lease. Dropped without one, it counts as refused.

@@ -1,4 +1,4 @@
-//! Answers the recalls of long leases.
+//! Answers the recalls of long leases and of path leases.
 //!
 //! **Invariant:** the client answers a recall only after it has ended the leases that it names,
 //! including those whose replies are still on their way.

@@ -308,10 +308,13 @@ impl World {
             epoch: (self.epoch, 0),
             until: self.instant() + left,
         };
-        let new = self.number();
-        let id = self
-            .leases
-            .grant_lease(self.instant(), window, client, DIR, new)?;
+        let (new, is_path) = (self.number(), detail == LeaseDetail::Path);
+        // One table stands in for both, so a path lease has no quiet time and an id of its own.
+        if is_path {
+            self.leases.end_quiet_time(DIR);
+        }
+        let id = (self.leases).grant_lease(self.instant(), window, client, DIR, new)?;
+        let id = 2 * id + u64::from(is_path);
         let name = |(name, (inode, created)): (&Name, &(InodeId, Time))| LeasedName {
             name: name.clone(),
             inode: *inode,
@@ -320,6 +323,8 @@ impl World {
         };
         let names = if id == known {
             LeasedNames::AsKnown
+        } else if is_path {
+            LeasedNames::Subdirectories(Vec::new())
         } else if let LeaseDetail::Range { mut hashes, .. } = detail {
             let mut names = self.listing();
             names.retain(|it| hashes.contains(it.hash_in(DIR)));
@@ -409,6 +414,7 @@ impl World {
         }
         let used = match self.rng.random_ratio(1, 5) {
             true => DirectoryUse::Listing(after.as_ref()),
+            false if who == 2 && self.rng.random() => DirectoryUse::Passage,
             false => DirectoryUse::Lookup(&name),
         };
         let actor = &mut self.actors[who];
@@ -485,7 +491,7 @@ fn leased_file(inode: InodeId) -> LeasedFile {
 #[test]
 fn cached_answers_are_correct() {
     let mut told = 0;
-    for seed in 0..300 {
+    for seed in 0..3000 {
         let mut world = World::new(seed);
         for _ in 0..STEPS {
             world.step();

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 /// The allocator handles smaller buffers well, in bytes.
 const POOLED_MIN: usize = 256 << 10;
 /// The pool does not keep larger buffers, in bytes.
-const POOLED_MAX: usize = 16 << 20;
+const POOLED_MAX: usize = 20 << 20;
 /// Maximum size of all idle buffers, in bytes.
 const KEPT_BYTES_MAX: usize = 64 << 20;
 /// A buffer that no read has taken for this long makes room. Otherwise the pool would fill up with

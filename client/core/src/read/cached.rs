@@ -18,10 +18,11 @@ pub(super) async fn read_cached(
     mut memory: BytesMut,
     deadline: Deadline,
 ) -> Result<ReadPages, ReadFailure> {
-    let cache = inner.config.cache.as_ref();
-    let Some((cache, key)) =
-        cache.and_then(|it| Some((it, ContentKey::for_extent(part.place.file, extent)?)))
-    else {
+    let Some(cache) = &inner.config.cache else {
+        return read_part(inner, part, memory, deadline).await;
+    };
+    let source = inner.source_of(part.place.file).await;
+    let Some(key) = ContentKey::for_extent(source, extent) else {
         return read_part(inner, part, memory, deadline).await;
     };
     let (from, to) = (part.from, part.to);

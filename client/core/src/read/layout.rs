@@ -104,12 +104,12 @@ impl FileLayout {
         offset: u64,
         deadline: Deadline,
     ) -> Result<Arc<Extent>, ClientError> {
-        if let Some(known) = self.find_cached(offset) {
+        if let Some(known) = self.known_extent(offset) {
             return Ok(known);
         }
         let page = inner.fetch_extents(self.source, offset, deadline).await?;
         self.cache_extents(page.extents);
-        self.find_cached(offset).ok_or(ClientError::Damaged {
+        self.known_extent(offset).ok_or(ClientError::Damaged {
             file: self.source.file,
             offset,
         })
@@ -117,10 +117,10 @@ impl FileLayout {
 
     /// Returns the end of the extent that contains byte `offset`, if it is cached.
     pub(super) fn end_of_extent(&self, offset: u64) -> Option<u64> {
-        Some(self.find_cached(offset)?.end())
+        Some(self.known_extent(offset)?.end())
     }
 
-    fn find_cached(&self, offset: u64) -> Option<Arc<Extent>> {
+    pub(super) fn known_extent(&self, offset: u64) -> Option<Arc<Extent>> {
         let known = self.known.lock();
         let (_, extent) = known.range(..=offset).next_back()?;
         (offset < extent.end()).then(|| extent.clone())

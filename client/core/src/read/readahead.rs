@@ -33,7 +33,7 @@ const RUNS_MAX: usize = 4096;
 /// Requests end at multiples of this if they can, in bytes.
 const GRAIN: u64 = 1 << 20;
 /// Sizes of requests, in bytes. Few different sizes make buffers reusable. They divide an extent of
-/// the default policy evenly, so one request to each disk returns its cells of several stripes.
+/// the default policy evenly, and the larger ones read most cells whole.
 const PIECES: [u64; 4] = [GRAIN, 2 << 20, 5 << 20, 10 << 20];
 
 /// The readahead of one reader. `T` is a request.
@@ -74,13 +74,14 @@ impl<T> Default for Readahead<T> {
 impl<T: Clone> Readahead<T> {
     /// Records a read in a file of `size` bytes, and starts the requests that it implies.
     ///
-    /// `start` requests the beginning of a range, and tells where that ends. Returns the requests
-    /// that cover the read, and their first byte. With `None` the caller reads by itself.
+    /// `start` gets a range and a limit. It requests bytes from the beginning of the range, at most
+    /// up to the limit, and tells where they end. Returns the requests that cover the read, and
+    /// their first byte. With `None` the caller reads by itself.
     pub(super) fn record_read(
         &mut self,
         range: Range<u64>,
         size: u64,
-        mut start: impl FnMut(Range<u64>) -> Option<(u64, T)>,
+        mut start: impl FnMut(Range<u64>, u64) -> Option<(u64, T)>,
     ) -> Option<(u64, Vec<T>)> {
         let ahead = self.follow_run(&range).min(size);
         let is_touched = self
@@ -113,7 +114,9 @@ impl<T: Clone> Readahead<T> {
             // The window is going to grow, so a short request can wait.
             let may_wait =
                 end == ahead && end - gap.start < piece && gap.start > range.end && !is_final;
-            let Some((end, request)) = (!may_wait).then(|| start(gap.start..end)).flatten() else {
+            let limit = self.next_gap(gap.start..size).map_or(end, |it| it.end);
+            let started = (!may_wait).then(|| start(gap.start..end, limit));
+            let Some((end, request)) = started.flatten() else {
                 break;
             };
             self.segments
@@ -243,7 +246,7 @@ mod tests {
         for piece in pieces {
             for offset in piece.clone().step_by(call as usize) {
                 let read = offset..piece.end.min(offset + call);
-                let start = |range: Range<u64>| {
+                let start = |range: Range<u64>, _| {
                     requests.push(range.end - range.start);
                     Some((range.end, range))
                 };

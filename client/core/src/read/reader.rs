@@ -26,8 +26,8 @@ use crate::reports::ExtentPosition;
 
 /// Number of extents to read concurrently for one call.
 const PIECES_IN_FLIGHT: usize = 3;
-/// Maximum size of one such read, in bytes.
-const PIECE_BYTES: u64 = 10 << 20;
+/// Maximum size of one such read, in bytes. It holds a whole stripe of the default policy.
+const PIECE_BYTES: u64 = 20 << 20;
 const PAGE: u64 = PAGE_BYTES as u64;
 const _: () = assert!(PIECE_BYTES.is_multiple_of(PAGE));
 /// Pause before retrying because too few disks were reachable.
@@ -218,6 +218,11 @@ impl FileReader {
     /// Returns the inode of the file.
     pub fn inode(&self) -> InodeId {
         self.source.file
+    }
+
+    /// The inode under which a cache has its content.
+    pub(crate) async fn source_inode(&self) -> InodeId {
+        self.source.client.inner.source_of(self.inode()).await
     }
 
     /// Returns the size of the file in bytes.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use eggs_proto::ExtentBody;
 use eggs_trace::inherit;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
@@ -17,7 +18,9 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::fetch::source_quality;
 use super::layout::FileLayout;
+use super::plan::SourceQuality;
 use super::readahead::{Readahead, WINDOW_MAX};
 use crate::client::Inner;
 use crate::error::ClientError;
@@ -68,6 +71,22 @@ pub(super) struct ReadaheadContext<'a> {
     pub(super) layout: &'a FileLayout,
 }
 
+impl ReadaheadContext<'_> {
+    /// If a stream enters an extent at `offset` whose data has to be decoded, returns the end of
+    /// its first stripe. Decoding needs the whole stripe, so parts would fetch its bytes twice.
+    fn end_of_degraded_stripe(&self, offset: u64) -> Option<u64> {
+        let extent = self.layout.known_extent(offset)?;
+        let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
+            return None;
+        };
+        let data = blocks.get(..layout.scheme.data.into())?;
+        let is_lost = |block| source_quality(self.inner, block) != SourceQuality::Good;
+        let is_entered = offset > 0 && offset == extent.offset;
+        (is_entered && data.len() > 1 && data.iter().any(is_lost))
+            .then(|| offset + u64::from(layout.cell_bytes) * data.len() as u64)
+    }
+}
+
 impl ReadaheadSegments {
     /// Records a read of `range` and starts the readahead that it implies.
     ///
@@ -93,7 +112,10 @@ impl ReadaheadSegments {
         state.readahead.window_max = wanted.min(memory.reader_share());
         state.last_read = Some(Instant::now());
         let has_memory = &mut state.has_memory;
-        let request = |wanted: Range<u64>| {
+        let request = |mut wanted: Range<u64>, limit: u64| {
+            if let Some(end) = context.end_of_degraded_stripe(wanted.start) {
+                wanted.end = wanted.end.max(end.min(limit));
+            }
             let border = context
                 .layout
                 .end_of_extent(wanted.start)

@@ -7,7 +7,7 @@ use fuser::{Filesystem, InitFlags, KernelConfig, Request};
 
 use crate::file_system::FileSystem;
 use crate::ledger::KernelOffer;
-use crate::ops::WRITE_BYTES_MAX;
+use crate::ops::REQUEST_BYTES_MAX;
 
 /// Requests that the kernel sends without waiting: readahead and RELEASE. If RELEASE had to queue
 /// for a place, a later request could overtake it.
@@ -78,7 +78,7 @@ pub(super) fn negotiate_capabilities(config: &mut KernelConfig, fs: &FileSystem)
             .add_capabilities(InitFlags::FUSE_DO_READDIRPLUS | InitFlags::FUSE_READDIRPLUS_AUTO);
     }
     // A setter that refuses a value returns the nearest one that the kernel allows.
-    let _ = config.set_max_write(WRITE_BYTES_MAX);
+    let _ = config.set_max_write(REQUEST_BYTES_MAX);
     if let Err(largest) = config.set_max_readahead(u32::MAX) {
         let _ = config.set_max_readahead(largest);
     }

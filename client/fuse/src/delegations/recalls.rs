@@ -18,7 +18,7 @@ use super::MountDelegations;
 use crate::bugs::{MountBug, planted};
 
 /// The pause after a shard has not answered.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 pub(crate) type RecallListener = AbortOnDropHandle<()>;
 

@@ -1,25 +1,31 @@
 //! `flock(2)` and the record locks of `fcntl(2)`, between all hosts (ADR 68).
 //!
+//! A database locks the same ranges again and again. So the mount keeps a range that a process has
+//! unlocked until the next renewal, the next `close`, or a recall by another host (ADR 128).
+//!
 //! **Invariant:** the shard has granted what the table of a file holds. The mount shows its changes
-//! before it gives up an exclusive lock, and fetches the current content after it has got a lock.
+//! before it returns an exclusive range, and fetches the current content after it has got a lock.
 //!
 //! **Invariant:** while a renewal is overdue, the mount begins no store that overwrites the file.
 //! Shards do not check locks, so a store that has begun may still complete.
 
+mod recalls;
 mod table;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use eggs_client::ClientError;
 use eggs_open_file::{FileLocks, HeldLock, LockRequest, OpenFile, TableOwner};
 use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks};
-use eggs_proto::{InodeId, LOCK_RENEW_MS, Refusal};
+use eggs_proto::{InodeId, LOCK_RANGES_MAX, LOCK_RENEW_MS, RECALLED_LOCKS, Refusal};
 use futures::FutureExt as _;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use self::recalls::LockRecalls;
 use self::table::{LockTable, LockedRanges};
 use crate::bugs::{MountBug, planted};
 use crate::context::MountContext;
@@ -39,6 +45,28 @@ const PAUSE_MAX: Duration = Duration::from_millis(64);
 const CLOSE_DELAY: Duration = Duration::from_millis(50);
 /// The pause between two attempts of an overdue renewal.
 const OVERDUE_PAUSE: Duration = Duration::from_secs(1);
+/// Stands in the ledger while the shard has ranges of a file. No open file has its handle, so the
+/// next daemon ends the ranges that no process holds.
+const GRANTED: HeldLock = HeldLock {
+    owner: 0,
+    handle: u64::MAX,
+    process: 0,
+    range: LockRange::whole(LockSpace::Open, LockKind::Shared),
+};
+
+/// What becomes of the ranges that no process holds after a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum UnusedRanges {
+    Keep,
+    Return,
+}
+
+/// What becomes of the bytes that the kernel has of a mapping, when the mount shows a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum MappedBytes {
+    Show,
+    Stay,
+}
 
 /// The locks that the processes of one mount hold or want.
 pub(crate) struct MountLocks {
@@ -46,6 +74,8 @@ pub(crate) struct MountLocks {
     files: Arc<OpenFiles>,
     pause: Arc<MountPause>,
     table: LockTable,
+    recalls: LockRecalls,
+    keeps_ranges: AtomicBool,
     freed: Notify,
 }
 
@@ -66,6 +96,8 @@ impl MountLocks {
             files,
             pause,
             table: LockTable::default(),
+            recalls: LockRecalls::default(),
+            keeps_ranges: AtomicBool::new(true),
             freed: Notify::new(),
         })
     }
@@ -81,7 +113,8 @@ impl MountLocks {
         let open = self.files.handles.any_file(handle)?;
         let node = &open.node;
         let LockRequest::Take(wanted) = request else {
-            return self.unlock(node, request).await.and(open.check_intact());
+            let unlocked = self.end_locks(node, request, UnusedRanges::Keep).await;
+            return unlocked.and(open.check_intact());
         };
         open.check_intact()?;
         drop(
@@ -89,7 +122,7 @@ impl MountLocks {
                 .settle_after(node, OpenFile::prepare_lock)
                 .await?,
         );
-        if !self.change_locks(node, request).await? {
+        if !self.change_locks(node, request, UnusedRanges::Keep).await? {
             self.wait_for_lock(node, wanted, signal).await?;
         }
         if let Err(errno) = self.refresh_after_lock(node).await {
@@ -135,7 +168,17 @@ impl MountLocks {
             .as_ref()
             .map(|it| it.signal.clone())
             .unwrap_or_default();
-        while waits || (is_flock && began.elapsed() < CLOSE_DELAY) {
+        loop {
+            // Test first: that needs no Raft commit, and recalls what another mount only keeps.
+            let take = LockRequest::Take(wanted);
+            if self.test_lock(&wanted).await?.is_none()
+                && self.change_locks(node, take, UnusedRanges::Keep).await?
+            {
+                return Ok(());
+            }
+            if !(waits || (is_flock && began.elapsed() < CLOSE_DELAY)) {
+                return Err(Errno(libc::EWOULDBLOCK));
+            }
             tokio::select! {
                 biased;
                 () = signal.cancelled() => return Err(Errno::INTR),
@@ -143,14 +186,7 @@ impl MountLocks {
                 () = self.freed.notified() => {}
                 () = tokio::time::sleep(pause) => pause = PAUSE_MAX.min(2 * pause),
             }
-            // Test first: unlike taking the lock, that needs no Raft commit.
-            if self.test_lock(&wanted).await?.is_none()
-                && self.change_locks(node, LockRequest::Take(wanted)).await?
-            {
-                return Ok(());
-            }
         }
-        Err(Errno(libc::EWOULDBLOCK))
     }
 
     /// A lock that is in the way: `F_GETLK`. One of another host has the process number 0.
@@ -173,7 +209,7 @@ impl MountLocks {
         }))
     }
 
-    /// Returns true if a process of this mount holds or wants a lock of the file.
+    /// Returns true if a process of this mount holds, wants or has just had a lock of the file.
     pub(crate) fn has_locks(&self, node: &FileNode) -> bool {
         file_of(node).is_ok_and(|file| self.table.contains(file))
     }
@@ -219,16 +255,28 @@ impl MountLocks {
         result
     }
 
-    /// Ends locks, if there are any. Fails with `ENOLCK` if another host may have had them.
+    /// Ends locks, if there are any, and returns all unused ranges to the shard. Fails with
+    /// `ENOLCK` if another host may have had the locks.
     pub(crate) async fn unlock(
         self: &Arc<Self>,
         node: &Arc<FileNode>,
         request: LockRequest,
     ) -> FsResult<()> {
+        self.end_locks(node, request, UnusedRanges::Return).await
+    }
+
+    async fn end_locks(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        request: LockRequest,
+        unused: UnusedRanges,
+    ) -> FsResult<()> {
         if !self.has_locks(node) {
             return Ok(());
         }
-        Box::pin(self.change_locks(node, request)).await.map(drop)
+        Box::pin(self.change_locks(node, request, unused))
+            .await
+            .map(drop)
     }
 
     /// Returns false if another lock is in the way.
@@ -236,6 +284,7 @@ impl MountLocks {
         self: &Arc<Self>,
         node: &Arc<FileNode>,
         request: LockRequest,
+        unused: UnusedRanges,
     ) -> FsResult<bool> {
         let file = file_of(node)?;
         let mut turn = self.table.lock_file(file).await;
@@ -244,25 +293,48 @@ impl MountLocks {
             return Ok(false);
         };
         let (takes, mut result) = (matches!(request, LockRequest::Take(_)), Ok(true));
-        let shows = held.table.releases_bytes(&next) && !planted(MountBug::UnlockBeforeShowing);
-        if shows && node.view.lock().lost.is_none() {
-            let show = async {
-                self.files.fetch_dirty_pages(node).await;
-                let mut open = node.lock().await?;
-                open.core.prepare_unlock();
-                FsResult::Ok(self.files.settle_file(node, open).await.map(|_| true))
-            };
-            result = Box::pin(self.renew_during(file, held, show)).await?;
-            if result.is_err() && self.files.lock_leases.overdue_lease(file).is_some() {
-                self.lose_locks(file, held).await; // or a later `close` would store the changes
+        let may_keep = unused == UnusedRanges::Keep && self.may_keep(file, held);
+        // A database changes its shared memory under brief locks, while it holds another one.
+        let may_defer = may_keep && !next.is_empty();
+        if held.table.releases_bytes(&next) && !planted(MountBug::UnlockBeforeShowing) {
+            let is_same = |(other, _): &(Arc<FileNode>, _)| other.id == node.id;
+            let defers = may_defer
+                && node.pages.lock().may_be_dirty()
+                && held.unshown.as_ref().is_none_or(is_same);
+            if defers {
+                held.unshown = Some((node.clone(), held.needed()));
             }
+            let mapped = if defers {
+                MappedBytes::Stay
+            } else {
+                MappedBytes::Show
+            };
+            result = self
+                .show_changes(file, held, node, mapped)
+                .await
+                .and(result);
         }
-        if next.ranges() != held.table.ranges() {
-            match self.send_locks(file, held, next.ranges()).await {
-                Ok(false) => return Ok(false),
+        if !may_defer {
+            result = self.show_deferred(file, held).await.and(result);
+        }
+        // A store may have taken long.
+        let may_keep = may_keep && self.may_keep(file, held);
+        let ranges = match may_keep {
+            true => held.grow_for(&next),
+            false => held.shrink_to(&next),
+        };
+        if let Some(ranges) = ranges {
+            match self.send_locks(file, held, ranges).await {
+                Ok(false) => {
+                    self.recalls.note_contention(file);
+                    return Ok(false);
+                }
                 Ok(true) => {}
                 Err(errno) if takes => return Err(errno),
-                Err(errno) => result = Err(errno),
+                Err(errno) => {
+                    held.granted = held.needed_with(&next); // the others expire
+                    result = result.and_then(|it| (next == held.table).then_some(it).ok_or(errno));
+                }
             }
         }
         if next != held.table && !takes && held.is_lost {
@@ -270,12 +342,82 @@ impl MountLocks {
         }
         self.record_locks(file, &held.table, &next);
         held.table = next;
-        if held.table.is_empty() {
-            (held.renewal, held.is_lost) = (None, false);
-            self.files.lock_leases.remove(file);
-        }
+        self.forget_if_unlocked(file, held);
         self.freed.notify_waiters();
         result
+    }
+
+    /// Shows other hosts what this mount has written, before it gives up an exclusive lock.
+    async fn show_changes(
+        self: &Arc<Self>,
+        file: InodeId,
+        held: &mut LockedRanges,
+        node: &Arc<FileNode>,
+        mapped: MappedBytes,
+    ) -> FsResult<()> {
+        if node.view.lock().lost.is_some() {
+            return Ok(());
+        }
+        let show = async {
+            if mapped == MappedBytes::Show {
+                self.files.fetch_dirty_pages(node).await;
+            }
+            let mut open = node.lock().await?;
+            open.core.prepare_unlock();
+            self.files.settle_file(node, open).await.map(drop)
+        };
+        let shown = Box::pin(self.renew_during(file, held, show)).await;
+        if shown.is_err() && self.files.lock_leases.overdue_lease(file).is_some() {
+            self.lose_locks(file, held).await; // or a later `close` would store the changes
+        }
+        shown
+    }
+
+    /// Shows what earlier unlocks have left in the kernel.
+    async fn show_deferred(
+        self: &Arc<Self>,
+        file: InodeId,
+        held: &mut LockedRanges,
+    ) -> FsResult<()> {
+        let Some((node, _)) = held.unshown.clone() else {
+            return Ok(());
+        };
+        let shown = self
+            .show_changes(file, held, &node, MappedBytes::Show)
+            .await;
+        held.unshown = None;
+        shown
+    }
+
+    fn may_keep(&self, file: InodeId, held: &LockedRanges) -> bool {
+        let is_overdue = self.files.lock_leases.overdue_lease(file).is_some();
+        held.is_recallable
+            && self.keeps_ranges.load(Ordering::Acquire)
+            && !(held.is_lost || is_overdue || self.recalls.is_contended(file))
+    }
+
+    fn forget_if_unlocked(&self, file: InodeId, held: &mut LockedRanges) {
+        if held.table.is_empty() && held.granted.is_empty() {
+            *held = LockedRanges::default();
+            self.files.lock_leases.remove(file);
+            self.mount.ledger.remove(LedgerKey::Lock(file, GRANTED));
+        }
+    }
+
+    /// Returns the ranges of a file that no process holds.
+    async fn return_unused(self: &Arc<Self>, file: InodeId) {
+        let mut turn = self.table.lock_file(file).await;
+        let _fails_the_writers = self.show_deferred(file, &mut turn.ranges).await;
+        if turn.ranges.granted != turn.ranges.needed() {
+            self.renew_once(file, &mut turn.ranges).await;
+        }
+    }
+
+    /// The same for all files and for good, because another daemon takes over.
+    pub(crate) async fn stop_keeping(self: &Arc<Self>) {
+        self.keeps_ranges.store(false, Ordering::Release);
+        let files = self.table.locked_files().into_iter();
+        futures::future::join_all(files.map(|file| self.return_unused(file))).await;
     }
 
     /// Adds the new locks to the ledger first, so that a crash in between ends none too early.
@@ -305,27 +447,38 @@ impl MountLocks {
         if renewed.is_err() && !held.is_lost {
             self.files.lock_leases.insert(file, LockLease::Inherited);
         }
-        !held.is_lost
+        let is_kept = !held.is_lost;
+        self.forget_if_unlocked(file, held);
+        is_kept
     }
 
     async fn send_locks(
         self: &Arc<Self>,
         file: InodeId,
         held: &mut LockedRanges,
-        locks: Vec<LockRange>,
+        ranges: Vec<LockRange>,
     ) -> FsResult<bool> {
         if held.is_lost {
             return Err(Errno::NOLCK);
         }
+        let is_recallable = (1..LOCK_RANGES_MAX).contains(&ranges.len())
+            && self.mount.client.map().level.permits(&RECALLED_LOCKS);
+        let marker = is_recallable.then_some(LockRange::RECALLABLE);
         let request = SetLocks {
             file,
             client: self.files.lock_client(),
-            continues: held.renewal.is_some(),
-            locks,
+            // Ranges that no process holds may have expired without harm.
+            continues: !held.table.is_empty(),
+            locks: ranges.iter().copied().chain(marker).collect(),
         };
         let lease = LockLease::from_now();
         match self.mount.client.set_locks(request).await {
             Ok(None) => {
+                if is_recallable && !held.is_recallable {
+                    self.mount.ledger.put(|| LedgerRecord::Lock(file, GRANTED));
+                    self.await_recalls(file.shard());
+                }
+                (held.granted, held.is_recallable) = (ranges, is_recallable);
                 self.files.lock_leases.insert(file, lease);
                 let renew = || AbortOnDropHandle::new(tokio::spawn(self.clone().renew_locks(file)));
                 held.renewal.get_or_insert_with(renew);
@@ -333,6 +486,9 @@ impl MountLocks {
             }
             Ok(Some(_)) => Ok(false),
             Err(error) => {
+                // The shard has the old ranges or the new ones. The mount relies on neither.
+                (held.granted, held.is_recallable) = (held.needed(), false);
+                self.forget_if_unlocked(file, held);
                 if error == Refusal::Expired.into() {
                     self.lose_locks(file, held).await;
                 }
@@ -344,7 +500,7 @@ impl MountLocks {
     /// As in NFS version 4, a program cannot go on with a descriptor whose lock has expired. The
     /// writers of the file share its unsaved changes, so they all fail.
     async fn lose_locks(self: &Arc<Self>, file: InodeId, ranges: &mut LockedRanges) {
-        ranges.is_lost = true;
+        (ranges.is_lost, ranges.unshown) = (true, None);
         self.files.lock_leases.insert(file, LockLease::Expired);
         let holds = |number| ranges.table.held().iter().any(|it| it.handle == number);
         for node in self.files.nodes.nodes_of(file) {
@@ -388,9 +544,10 @@ impl MountLocks {
     }
 
     async fn renew_once(self: &Arc<Self>, file: InodeId, held: &mut LockedRanges) {
-        if self.send_locks(file, held, held.table.ranges()).await == Ok(false) {
+        if self.send_locks(file, held, held.needed()).await == Ok(false) {
             self.lose_locks(file, held).await;
         }
+        self.forget_if_unlocked(file, held);
     }
 
     fn renew_locks(self: Arc<Self>, file: InodeId) -> futures::future::BoxFuture<'static, ()> {
@@ -403,6 +560,7 @@ impl MountLocks {
                     .map(|_| OVERDUE_PAUSE);
                 tokio::time::sleep(pause.unwrap_or(Duration::from_millis(LOCK_RENEW_MS))).await;
                 let mut turn = self.table.lock_file(file).await;
+                let _fails_the_writers = self.show_deferred(file, &mut turn.ranges).await;
                 self.renew_once(file, &mut turn.ranges).await;
             }
         })

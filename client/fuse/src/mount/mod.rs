@@ -5,6 +5,7 @@ mod descriptor_store;
 pub(crate) mod earlier_mount;
 mod point;
 mod replay;
+mod request_limit;
 
 use std::io;
 use std::os::fd::AsFd;
@@ -22,6 +23,7 @@ use xxhash_rust::xxh64::xxh64;
 
 use self::descriptor_store::DescriptorStore;
 use self::replay::{UnansweredRequests, serve_device};
+use self::request_limit::RaisedRequestLimit;
 use crate::adapter::{FuseAdapter, KernelHandshake};
 use crate::file_system::FileSystem;
 use crate::kernel::device::{DEVICE, FuseDevice, open_device};
@@ -84,8 +86,10 @@ async fn start_session(fs: Arc<FileSystem>, plan: &MountPlan) -> anyhow::Result<
         fs: fs.clone(),
         offer: Arc::clone(&offer),
     };
+    let limit = RaisedRequestLimit::try_raise();
     // Until it is forgotten, dropping this session unmounts.
     let session = Session::new(handshake, &point, &mount_config(&fs, plan))?;
+    drop(limit);
     let device = FuseDevice(session.as_fd().try_clone_to_owned()?);
     let offer = offer.get().copied().unwrap_or_default();
     fs.set_kernel(KernelLink::new(&device, &point)?);

@@ -20,5 +20,6 @@ pub use attributes::SetattrRequest;
 pub use open::OpenedFile;
 pub use read::ReadPath;
 pub(crate) use write::CopyRequest;
+pub(crate) use write::REQUEST_BYTES_MAX;
 pub use write::WRITE_BYTES_MAX;
 pub use write::WriteRequest;

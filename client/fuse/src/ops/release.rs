@@ -101,6 +101,7 @@ impl FileSystem {
             return;
         };
         let node = &open.node;
+        let unlocking = self.locks.begin_release(node);
         if open.writes {
             let dir = self.mount.last_dir(node.id);
             let inode = node.attributes().map(|seen| seen.inode);
@@ -137,6 +138,7 @@ impl FileSystem {
         }
         // The failure is logged, and the locks expire.
         let _ = self.locks.unlock(node, LockRequest::Release(handle)).await;
+        drop(unlocking);
         open.leave_node();
         if self.files.nodes.release_node(node) {
             self.files.stop_guarding(node).await;

@@ -16,8 +16,16 @@ use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
 use crate::metrics;
 
-/// Largest write request, in bytes; the kernel's own limit.
+/// Largest write request, in bytes; the kernel's limit by default.
 pub const WRITE_BYTES_MAX: u32 = 1 << 20;
+/// The limit of reads and writes that the mount asks for. Only some kernels grant it.
+pub(crate) const REQUEST_BYTES_MAX: u32 = 2 << 20;
+
+/// Returns true if a request fills one of the two limits, so that its `write` may have more parts.
+fn may_be_split(len: u64) -> bool {
+    let fills = |limit: u64| (limit - PAGE_BYTES as u64 + 1..=limit).contains(&len);
+    fills(WRITE_BYTES_MAX.into()) || fills(REQUEST_BYTES_MAX.into())
+}
 
 /// One write of a process, or of pages that processes have mapped.
 pub struct WriteRequest {
@@ -91,7 +99,7 @@ impl FileSystem {
             .await?;
         self.keep_bytes(Some(who), node, &mut file, (owner, position), write.data)
             .await?;
-        let is_full = len > u64::from(WRITE_BYTES_MAX) - PAGE_BYTES as u64;
+        let is_full = may_be_split(len);
         file.core.note_split(is_full.then(boot_time));
         if write.flags & libc::O_DSYNC != 0 {
             file.core.make_visible();

@@ -28,10 +28,11 @@ impl Takeover {
         tasks: &TaskTracker,
         state_file: &mut StateFile,
     ) -> Result<(), String> {
-        // Returning a directory needs the thread that reads requests.
+        // Returning a directory or a range needs the thread that reads requests.
         self.delegations.stop_acquiring();
         let drained = async {
             self.delegations.return_delegations().await;
+            let _ends_by_the_ledger = timeout(WAIT_MAX / 8, self.locks.stop_keeping()).await;
             self.finish_requests(tasks).await;
         };
         if timeout(2 * WAIT_MAX, drained).await.is_err() {

@@ -145,7 +145,7 @@ fn is_for_writers(lock: &LockRange) -> bool {
         LockSpace::Flock => false,
         LockSpace::Record => lock.kind == LockKind::Exclusive,
         LockSpace::Turn => true,
-        LockSpace::Open => false,
+        LockSpace::Open | LockSpace::Recall => false,
     }
 }
 

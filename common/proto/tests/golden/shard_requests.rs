@@ -440,13 +440,14 @@ fn commit_draft_and_lock_parts_are_pinned() {
         "#]]
     );
     pin!(
-        LockSpace[Flock, Record, Turn, Open],
-        [LockSpace::Flock, LockSpace::Record, LockSpace::Turn, LockSpace::Open],
+        LockSpace[Flock, Record, Turn, Open, Recall],
+        [LockSpace::Flock, LockSpace::Record, LockSpace::Turn, LockSpace::Open, LockSpace::Recall],
         expect![[r#"
             Flock 00
             Record 01
             Turn 02
             Open 03
+            Recall 04
         "#]]
     );
     pin!(

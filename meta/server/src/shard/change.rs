@@ -222,13 +222,7 @@ impl ShardService {
         cut_epoch: u64,
         change: ShardChange,
     ) -> CallResult<ShardCommand> {
-        if change.needs_shared_domains()
-            && !self
-                .cluster
-                .map()
-                .level
-                .permits(&eggs_proto::SHARED_DOMAINS)
-        {
+        if !change.fits_level(self.cluster.map().level) {
             // The client may have a newer map. A refusal would be final, also for a retry of a
             // change that an earlier leader has accepted.
             let unknown = |error| CallError::Unavailable(format!("fetch the cluster map: {error}"));

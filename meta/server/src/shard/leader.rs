@@ -12,7 +12,8 @@ use eggs_machine::Command;
 use eggs_proto::registry::SpaceLevel;
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{
-    AllowLongLeases, LeaseRequest, LeasedNames, RecallRequest, ShardChange, ShardReply, Urgency,
+    AllowLongLeases, LeaseDetail, LeaseRequest, LeasedNames, RecallRequest, ShardChange,
+    ShardReply, Urgency,
 };
 use eggs_proto::{
     CallError, CallResult, LEASE_MS, LEASED_NAMES_MAX, LEASES_MAX, RequestId, ShardId, encode,
@@ -208,8 +209,10 @@ impl ShardService {
         wanted: &LeaseRequest,
     ) -> CallResult<ShardReply> {
         // The holder would list the directory and open its files without a line in the log.
+        // A frozen file may also have a name in another directory, which is audited.
         if self.access.is_auditing_reads()
-            && Box::pin(self.access.is_audited(wanted.dir, AuditScope::Reads)).await
+            && (wanted.dir.is_frozen()
+                || Box::pin(self.access.is_audited(wanted.dir, AuditScope::Reads)).await)
         {
             return Ok(ShardReply::Leased(None));
         }
@@ -232,6 +235,7 @@ impl ShardService {
             let reply = rules.grant_lease(Instant::now(), view, window, wanted)?;
             if let (Ok(ShardReply::Leased(Some(lease))), Some(_)) = (&reply, wanted.recall_owner)
                 && u64::from(lease.ms) <= LEASE_MS
+                && wanted.detail != LeaseDetail::Path
                 && let Some(record) = rules.wanted_record(view, clock::date(), wanted.dir)?
             {
                 tokio::spawn(allow_long_leases(group.clone(), record));

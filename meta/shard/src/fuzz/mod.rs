@@ -169,7 +169,7 @@ fn check_touched(
     let after = directories(bench);
     let names_of = |lease: Option<&Lease>| match lease.map(|lease| &lease.names) {
         Some(LeasedNames::All(names)) => Some(names.clone()),
-        Some(LeasedNames::AsKnown | LeasedNames::TooMany | LeasedNames::Range(..)) | None => None,
+        Some(_) | None => None,
     };
     for (dir, seen) in before.iter().filter(|_| touched != Touched::Any) {
         let (old, new) = (names_of(Some(seen)), names_of(after.get(dir)));

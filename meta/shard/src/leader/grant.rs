@@ -10,6 +10,7 @@ use eggs_proto::shard::{
 use eggs_proto::{InodeId, InodeKind, LEASE_MS, LEASED_NAMES_MAX, LONG_LEASE_MS, NameHash};
 
 use crate::queries;
+use crate::queries::snapshots::{frozen, listing};
 use crate::records::InodeRecord;
 use crate::result::{OpReply, OpResult};
 use crate::state::StateReader;
@@ -20,6 +21,8 @@ pub const LEASE_MAX: Duration = Duration::from_millis(LEASE_MS);
 pub(super) const LONG_LEASE: Duration = Duration::from_millis(LONG_LEASE_MS);
 /// Its holder counts a tenth less, because its clock may be slower.
 pub(super) const LONG_LEASE_TOLD: Duration = Duration::from_millis(LONG_LEASE_MS / 10 * 9);
+/// The duration of the lease of a frozen directory. Any would be correct.
+const FROZEN_LEASE_MS: u32 = 600_000;
 
 /// A lease has the extents of at most so many files, because each costs two reads of the state.
 const LAYOUTS_MAX: usize = 512;
@@ -42,20 +45,7 @@ pub(crate) fn lease_reply(
     let record = read.directory(wanted.dir)?;
     let inherits_from = record.policies.is_empty().then_some(record.parent);
     let attributes = InodeRecord::Directory(record).attributes(wanted.dir);
-    let limit = wanted.names_max.min(LEASED_NAMES_MAX);
-    let list = |hashes| list_names(read, wanted, hashes, limit, &is_changing);
-    let names = match wanted.detail {
-        _ if wanted.known == id => LeasedNames::AsKnown,
-        LeaseDetail::Range { hashes, .. } => match list(hashes)? {
-            Some((told, names)) => LeasedNames::Range(told, names),
-            None => LeasedNames::TooMany,
-        },
-        _ if attributes.size > limit.into() => LeasedNames::TooMany,
-        LeaseDetail::Attributes | LeaseDetail::Extents => match list(HashRange::ALL)? {
-            Some((HashRange::ALL, names)) => LeasedNames::All(names),
-            Some(_) | None => LeasedNames::TooMany,
-        },
-    };
+    let names = choose_names(read, wanted, id, attributes.size, &is_changing)?;
     Ok(ShardReply::Leased(Some(Lease {
         id,
         ms: u32::try_from(left.as_millis()).unwrap_or(0),
@@ -65,6 +55,49 @@ pub(crate) fn lease_reply(
     })))
 }
 
+/// The reply for a frozen directory. That never changes, so the leader need not remember the lease.
+pub(super) fn frozen_reply(read: StateReader<'_>, wanted: &LeaseRequest) -> OpReply {
+    const ID: u64 = 1;
+    read.frozen_directory(wanted.dir)?;
+    let attributes = frozen::read_image(read, wanted.dir)?.attributes;
+    Ok(ShardReply::Leased(Some(Lease {
+        id: ID,
+        ms: FROZEN_LEASE_MS,
+        attributes,
+        names: choose_names(read, wanted, ID, attributes.size, &|_| false)?,
+        inherits_from: None,
+    })))
+}
+
+/// The names that the lease `id` of a directory with `size` names tells.
+fn choose_names(
+    read: StateReader<'_>,
+    wanted: &LeaseRequest,
+    id: u64,
+    size: u64,
+    is_changing: &dyn Fn(InodeId) -> bool,
+) -> OpResult<LeasedNames> {
+    let limit = wanted.names_max.min(LEASED_NAMES_MAX);
+    let list = |hashes| list_names(read, wanted, hashes, limit, is_changing);
+    Ok(match wanted.detail {
+        _ if wanted.known == id => LeasedNames::AsKnown,
+        LeaseDetail::Range { hashes, .. } => match list(hashes)? {
+            Some((told, names)) => LeasedNames::Range(told, names),
+            None => LeasedNames::TooMany,
+        },
+        _ if size > limit.into() => LeasedNames::TooMany,
+        LeaseDetail::Attributes | LeaseDetail::Extents => match list(HashRange::ALL)? {
+            Some((HashRange::ALL, names)) => LeasedNames::All(names),
+            Some(_) | None => LeasedNames::TooMany,
+        },
+        LeaseDetail::Path => {
+            let (_, mut names) = list(HashRange::ALL)?.unwrap_or((HashRange::ALL, Vec::new()));
+            names.retain(|it| it.inode.is_directory());
+            LeasedNames::Subdirectories(names)
+        }
+    })
+}
+
 /// Returns the names at the beginning of a range, and how far they reach. They end early at
 /// `limit`, and before a name that a transaction has locked. `None` if they reach nowhere.
 fn list_names(
@@ -72,12 +105,15 @@ fn list_names(
     wanted: &LeaseRequest,
     mut hashes: HashRange,
     limit: u32,
-    is_changing: impl Fn(InodeId) -> bool,
+    is_changing: &dyn Fn(InodeId) -> bool,
 ) -> OpResult<Option<(HashRange, Vec<LeasedName>)>> {
     let (hash, name) = (hashes.first, None);
     let from = DirectoryCursor { hash, name };
-    let mut page =
-        queries::list::read_page_until(read, wanted.dir, Some(&from), hashes.last, limit)?;
+    let read_page = match wanted.dir.is_frozen() {
+        true => listing::read_hashed,
+        false => queries::list::read_page_until,
+    };
+    let mut page = read_page(read, wanted.dir, Some(&from), hashes.last, limit)?;
     if page.more && !planted(Bug::LeasedRangeTooWide) {
         // The next name may have the hash of the last one.
         let open = page.entries.last().map(|it| it.hash);
@@ -92,9 +128,10 @@ fn list_names(
         let (inode, created) = (dentry.inode, dentry.created);
         let file = match dentry.attributes {
             Some(attributes)
-                if attributes.links == 1
-                    && !is_changing(inode)
-                    && read.drafts(inode)?.is_empty() =>
+                if inode.is_frozen()
+                    || (attributes.links == 1
+                        && !is_changing(inode)
+                        && read.drafts(inode)?.is_empty()) =>
             {
                 let extents = None;
                 Some(LeasedFile {
@@ -119,16 +156,21 @@ fn list_names(
 
 fn add_extents(read: StateReader<'_>, names: &mut [LeasedName]) -> OpResult<()> {
     let files = names.iter_mut().filter_map(|name| name.file.as_mut());
-    let files = files.filter(|file| file.attributes.inode.kind() == InodeKind::File);
+    let is_here = |id: InodeId| id.kind() == InodeKind::File && id.shard() == read.shard;
+    let files = files.filter(|file| is_here(file.attributes.inode));
     let mut bytes = 0;
     for file in files.take(LAYOUTS_MAX) {
         let id = file.attributes.inode;
-        let record = read.file(id)?;
-        // A change of the holder may have been applied since the listing.
-        if record.stamp(id) != file.attributes.content() {
-            continue;
-        }
-        let page = queries::extents::read_page(read, id, record, 0, FILE_EXTENTS_MAX)?;
+        let page = if id.is_frozen() {
+            frozen::read_extents(read, id, 0, FILE_EXTENTS_MAX)?.0
+        } else {
+            let record = read.file(id)?;
+            // A change of the holder may have been applied since the listing.
+            if record.stamp(id) != file.attributes.content() {
+                continue;
+            }
+            queries::extents::read_page(read, id, record, 0, FILE_EXTENTS_MAX)?
+        };
         let extents = page.entries.iter();
         bytes += extents.map(queries::extents::encoded_bytes).sum::<usize>();
         if bytes > LAYOUT_BYTES_MAX {

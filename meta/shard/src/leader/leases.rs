@@ -12,6 +12,8 @@
 //! which it cannot recall. So any number of clients may hold a lease, and a change waits for at
 //! most one long lease.
 //!
+//! A second table of this type has the path leases, which cover less and end sooner (ADR 127).
+//!
 //! The module does no I/O. The caller passes the time and does the waiting.
 //!
 //! **Invariant:** while a lease lasts, the leader proposes changes of the directory only for the
@@ -38,8 +40,17 @@ const REQUESTS_PER_RECORD: u32 = 3;
 const QUIET_MIN: Duration = Duration::from_secs(5);
 const QUIET_MAX: Duration = Duration::from_secs(600);
 
+/// What the leases of a table cover.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum LeaseScope {
+    #[default]
+    Directory,
+    Path,
+}
+
 #[derive(Debug, Default)]
 pub struct Leases {
+    scope: LeaseScope,
     /// The leadership in which the leases were granted. Another replica may have led since.
     epoch: (u64, u64),
     directories: BTreeMap<InodeId, LeasedDirectory>,
@@ -78,7 +89,7 @@ struct ClientLease {
     until: Instant,
     /// Set when another client changes the directory. The next grant then gets a new number.
     last: bool,
-    /// Set for a long lease: the owner that answers its recall.
+    /// The owner that answers its recall, if there is one.
     recall_owner: Option<u64>,
 }
 
@@ -129,16 +140,17 @@ pub struct LeadershipWindow {
 }
 
 impl LeasedDirectory {
+    fn is_quiet(&self, now: Instant) -> bool {
+        (self.waited).is_some_and(|(since, times)| now < quiet_until(since, times))
+    }
+
     fn is_idle(&self, now: Instant) -> bool {
-        let quiet = self
-            .waited
-            .is_none_or(|(since, times)| quiet_until(since, times) <= now);
         let mut ends = self
             .leases
             .iter()
             .map(|it| it.until)
             .chain(self.shared_until);
-        self.changing.is_empty() && quiet && ends.all(|until| until <= now)
+        self.changing.is_empty() && !self.is_quiet(now) && ends.all(|until| until <= now)
     }
 }
 
@@ -148,6 +160,19 @@ fn quiet_until(since: Instant, times: u32) -> Instant {
 }
 
 impl Leases {
+    /// A table of path leases. It grants them also after a change has had to wait.
+    pub fn of_paths() -> Self {
+        Self {
+            scope: LeaseScope::Path,
+            ..Self::default()
+        }
+    }
+
+    /// Returns true if a change has lately had to wait for leases of a directory.
+    pub fn is_quiet(&self, now: Instant, dir: InodeId) -> bool {
+        (self.directories.get(&dir)).is_some_and(|it| it.is_quiet(now))
+    }
+
     /// Tracks only so many holders of a directory. With a small number, a simulation of few clients
     /// meets shared leases.
     pub const fn limit_holders(&mut self, most: usize) {
@@ -233,9 +258,7 @@ impl Leases {
             }
         }
         let directory = self.directories.entry(dir).or_default();
-        let is_quiet = directory
-            .waited
-            .is_some_and(|(since, times)| now < quiet_until(since, times));
+        let is_quiet = self.scope == LeaseScope::Directory && directory.is_quiet(now);
         if is_quiet || directory.changing.iter().any(|other| *other != client) {
             return None;
         }
@@ -287,6 +310,14 @@ impl Leases {
         true
     }
 
+    /// Lets a change recall a lease that was just granted, unless its holder is untracked.
+    pub fn make_recallable(&mut self, client: u64, dir: InodeId, owner: u64) {
+        let leases = self.directories.get_mut(&dir).map(|it| &mut it.leases);
+        if let Some(held) = leases.into_iter().flatten().find(|it| it.client == client) {
+            held.recall_owner = Some(owner);
+        }
+    }
+
     /// Counts a request that a long lease could have saved. Returns true if the directory is worth
     /// the commit of a record now.
     pub fn count_request(&mut self, dir: InodeId) -> bool {
@@ -299,7 +330,7 @@ impl Leases {
     /// Recalls the long leases that a change waits for. Returns the end of its wait.
     ///
     /// `recall` returns true if an owner has answered since the change began. Its kernel may still
-    /// have answers, so its lease then ends like an ordinary one.
+    /// have answers, so its lease then ends like an ordinary one. A path lease ends at once.
     pub fn recall_long(
         &mut self,
         now: Instant,
@@ -307,11 +338,15 @@ impl Leases {
         mut recall: impl FnMut(u64, InodeId) -> bool,
     ) -> Option<Instant> {
         let mut until = None;
+        let ends = match self.scope {
+            LeaseScope::Directory => now + LEASE_MAX,
+            LeaseScope::Path => now,
+        };
         let mut visit = |dir: InodeId, directory: &mut LeasedDirectory| {
             let leases = directory.leases.iter_mut();
             for lease in leases.filter(|it| it.client != turn.client && it.until > now) {
                 if lease.recall_owner.is_some_and(|owner| recall(owner, dir)) {
-                    (lease.until, lease.recall_owner) = (lease.until.min(now + LEASE_MAX), None);
+                    (lease.until, lease.recall_owner) = (lease.until.min(ends), None);
                 }
                 until = until.max(Some(lease.until));
             }

@@ -23,7 +23,7 @@
 //! most [`LONG_LEASE_MS`].
 //! **Invariant:** a long lease ends before the time in the record of its directory.
 //! **Invariant:** no client gets a lease of a directory in which another client has a draft or
-//! a delegation.
+//! a delegation. A path lease covers no file, so only the delegation prevents it.
 //! **Invariant:** a lease covers a file only while its dentry caches its attributes. A change of
 //! the file waits for the leases of the directory with that dentry.
 
@@ -42,7 +42,8 @@ use std::time::{Duration, Instant};
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::shard::{
-    AllowLongLeases, LeaseRequest, Recall, RecallId, RecallRequest, ShardReply, Touched,
+    AllowLongLeases, LeaseDetail, LeaseRequest, Recall, RecallId, RecallRequest, ShardReply,
+    Touched,
 };
 use eggs_proto::{FileTime, InodeId, LONG_LEASE_MS, RECALL_MS, Refusal, ShardId, Time};
 
@@ -55,19 +56,22 @@ pub use pending::{PendingRequest, QuerySender, ShardView};
 use recalls::{RecallTable, WaitReason};
 
 use crate::records::InodeRecord;
-use crate::result::split_refusal;
+use crate::result::{OpReply, split_refusal};
 use crate::state::StateReader;
 use crate::{DraftSubject, draft_owners};
 
 const RECALL: Duration = Duration::from_millis(RECALL_MS);
 /// A directory gets long leases if it has not changed for this time.
 const UNCHANGED_MS: u64 = 10_000;
+/// The duration of a path lease that cannot be recalled. It is meant for one step of one path.
+const PASSAGE: Duration = Duration::from_millis(20);
 
 /// The leases and recalls of one shard.
 #[derive(Debug)]
 pub struct ShardLeader {
     shard: ShardId,
     leases: Leases,
+    paths: Leases,
     /// The number of changes under way, by the file that they name.
     changing: BTreeMap<InodeId, u32>,
     recalls: RecallTable,
@@ -99,6 +103,7 @@ impl ShardLeader {
         Self {
             shard,
             leases: Leases::default(),
+            paths: Leases::of_paths(),
             changing: BTreeMap::new(),
             recalls: RecallTable::default(),
             first,
@@ -109,6 +114,7 @@ impl ShardLeader {
     /// See [`Leases::limit_holders`].
     pub const fn limit_holders(&mut self, most: usize) {
         self.leases.limit_holders(most);
+        self.paths.limit_holders(most);
     }
 
     /// Decides whether a request still waits. `store` must contain all finished changes. Only a
@@ -179,6 +185,7 @@ impl ShardLeader {
         };
         if let Some(begun) = change.begun {
             self.leases.end_change(now, begun.turn, ending);
+            self.paths.end_change(now, begun.path_turn, ending);
             if let Some(Entry::Occupied(mut count)) = change.file.map(|id| self.changing.entry(id))
             {
                 *count.get_mut() -= 1;
@@ -192,6 +199,10 @@ impl ShardLeader {
             (Some(DraftNews::Saved(owner)), _) => self.recalls.end_silence(owner),
             (Some(DraftNews::Left(owner)), _) => {
                 self.recalls.wake_waiters(WaitReason::Answer(owner))
+            }
+            (Some(DraftNews::Locked(owner)), _) => {
+                self.recalls.end_silence(owner);
+                self.recalls.wake_waiters(WaitReason::Answer(owner));
             }
         }
     }
@@ -211,15 +222,23 @@ impl ShardLeader {
         window: LeadershipWindow,
         wanted: &LeaseRequest,
     ) -> Result<Result<ShardReply, Refusal>, Fault> {
-        // The client would answer lookups itself, and so never recall the draft.
         let read = StateReader::new(self.shard, store);
-        let mut owners = draft_owners(self.shard, store, &DraftSubject::Directory(wanted.dir))?;
+        if wanted.dir.is_frozen() {
+            return split_refusal(grant::frozen_reply(read, wanted));
+        }
         let delegate = read.delegate(wanted.dir, steady)?;
-        owners.extend(delegate);
-        if delegate == Some(wanted.client) {
+        if wanted.dir.is_read_only() || delegate.is_some_and(|holder| holder != wanted.client) {
+            return Ok(Ok(ShardReply::Leased(None)));
+        }
+        if wanted.detail == LeaseDetail::Path {
+            return split_refusal(self.grant_path_lease(now, read, window, wanted));
+        }
+        if delegate.is_some() {
             self.leases.end_quiet_time(wanted.dir); // other clients have to wait in any case
         }
-        if wanted.dir.is_read_only() || owners.iter().any(|owner| *owner != wanted.client) {
+        // The client would answer lookups itself, and so never recall the draft.
+        let owners = draft_owners(self.shard, store, &DraftSubject::Directory(wanted.dir))?;
+        if owners.iter().any(|owner| *owner != wanted.client) {
             return Ok(Ok(ShardReply::Leased(None)));
         }
         let fresh = self.next_number();
@@ -238,6 +257,29 @@ impl ShardLeader {
         };
         let is_changing = |file| self.changing.contains_key(&file);
         split_refusal(grant::lease_reply(read, wanted, id, left, is_changing))
+    }
+
+    fn grant_path_lease(
+        &mut self,
+        now: Instant,
+        read: StateReader<'_>,
+        mut window: LeadershipWindow,
+        wanted: &LeaseRequest,
+    ) -> OpReply {
+        let (client, dir, fresh) = (wanted.client, wanted.dir, self.next_number());
+        if wanted.recall_owner.is_none() {
+            if self.paths.is_quiet(now, dir) {
+                return Ok(ShardReply::Leased(None));
+            }
+            window.until = window.until.min(now + PASSAGE);
+        }
+        let Some(id) = self.paths.grant_lease(now, window, client, dir, fresh) else {
+            return Ok(ShardReply::Leased(None));
+        };
+        if let Some(owner) = wanted.recall_owner {
+            self.paths.make_recallable(client, dir, owner);
+        }
+        grant::lease_reply(read, wanted, id, window.until - now, |_| true)
     }
 
     /// Returns the record that the caller should propose, without waiting for it. Call this after
@@ -280,6 +322,7 @@ impl ShardLeader {
         }
         Ok(BegunChange {
             turn: self.leases.begin_change(now, change.client, touched),
+            path_turn: (self.paths).begin_change(now, change.client, change.touched.clone()),
             ticket: RequestTicket(self.next_number()),
             inherited_until: (may_inherit && !planted(Bug::LongLeaseForgotten)).then_some(until),
         })
@@ -292,13 +335,16 @@ impl ShardLeader {
         change: &BegunChange,
     ) -> (Option<Instant>, Option<u64>) {
         let mut awaited = None;
-        let until = self.leases.recall_long(now, &change.turn, |owner, dir| {
+        let mut recall = |owner, dir| {
             self.recalls.recall_owner(now, owner, change.ticket, &[dir]);
             let has_answered = self.recalls.has_answered(owner, change.ticket);
             awaited = awaited.or(Some(owner).filter(|_| !has_answered));
             has_answered
-        });
-        (until.max(change.inherited_until), awaited)
+        };
+        let until = self.leases.recall_long(now, &change.turn, &mut recall);
+        let of_paths = self.paths.recall_long(now, &change.path_turn, &mut recall);
+        let of_paths = of_paths.filter(|_| !planted(Bug::PathLeaseNotAwaited));
+        (until.max(of_paths).max(change.inherited_until), awaited)
     }
 
     fn register_request(
@@ -331,9 +377,9 @@ impl ShardLeader {
         }
         request.met.forget_ended(self.shard, store)?;
         // All owners are recalled at once. The request sleeps until one of them answers.
-        let (mut first, delegated) = (None, Vec::from_iter(request.met.delegated_directories()));
+        let (mut first, named) = (None, Vec::from_iter(request.met.recalled_inodes()));
         request.met.owners.retain(|owner| {
-            let until = self.recalls.recall_owner(now, *owner, ticket, &delegated);
+            let until = self.recalls.recall_owner(now, *owner, ticket, &named);
             first = first.or(until.map(|until| (WaitReason::Answer(*owner), until)));
             until.is_some()
         });

@@ -6,8 +6,8 @@ use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    ChangeInput, CommitContent, DelegationStage, QueryRoute, RecallRequest, ShardChange as C,
-    ShardQuery as Q, ShardReply, Touched,
+    ChangeInput, CommitContent, DelegationStage, QueryRoute, RecallRequest, SetLocks,
+    ShardChange as C, ShardQuery as Q, ShardReply, Touched,
 };
 use eggs_proto::{InodeId, Name, ShardId, Time};
 
@@ -85,6 +85,8 @@ pub(super) struct PendingChange {
 #[derive(Debug)]
 pub(super) struct BegunChange {
     pub turn: Turn,
+    /// The same in the table of path leases.
+    pub path_turn: Turn,
     /// A number after those of all leases that it waits for.
     pub ticket: RequestTicket,
     /// The end of the long leases that earlier leaders may have granted.
@@ -98,6 +100,8 @@ pub(super) enum DraftNews {
     Saved(u64),
     /// A draft ends, or may leave its subject.
     Left(u64),
+    /// The owner has set its locks. It may have ended them, and then answers no recall.
+    Locked(u64),
 }
 
 /// The drafts of other clients that a request waits for.
@@ -124,7 +128,7 @@ impl PendingRequest {
             QuerySender::Peer(PeerRole::Client) => None,
             QuerySender::Holder(holder) => Some(holder),
         };
-        let subject = subject_of(query, reply);
+        let subject = subject_of(query, reply, view.steady);
         let dir = match (&subject, query) {
             (Some(DraftSubject::Name(dir, _) | DraftSubject::Directory(dir)), _) => Some(*dir),
             (_, Q::Stat { inode }) => Some(*inode).filter(|inode| inode.is_directory()),
@@ -159,7 +163,7 @@ impl PendingRequest {
     /// Returns true if the request has met a delegation. A query that still meets one after its
     /// wait is refused with `Locked`, so that its client asks again.
     pub fn has_met_delegation(&self) -> bool {
-        self.met.delegated_directories().next().is_some()
+        self.met.recalled_inodes().any(InodeId::is_directory)
     }
 
     /// A change for `client`: the one in its request id, or the one for which the CDC acts.
@@ -175,7 +179,7 @@ impl PendingRequest {
         let mut delegated = excluded_by(change);
         let footprint = change.footprint();
         let mut touched = footprint.touched;
-        let mut news = None;
+        let (mut news, mut locks) = (None, None);
         if let C::SaveDraft(_) | C::Commit(CommitContent { draft: Some(_), .. }) = change {
             news = Some(DraftNews::Saved(client));
         } else if let C::RenewDraft(_) | C::EndDraft(_) = change {
@@ -187,6 +191,14 @@ impl PendingRequest {
             delegated = Touched::One(settle.dir); // the holder has to learn that it has moved
         } else if let C::Delegation(batch) = change {
             news = (batch.stage == DelegationStage::End).then_some(DraftNews::Left(batch.holder));
+        } else if let C::SetLocks(request) = change {
+            news = Some(DraftNews::Locked(SetLocks::recall_owner(request.client)));
+            locks = (!request.is_recallable()).then(|| DraftSubject::Locks {
+                file: request.file,
+                client: request.client,
+                wanted: request.locks.clone(),
+                now: view.steady,
+            });
         } else if let C::UpdateSnapshot(update) = change {
             if update.alters_catalog() && !planted(Bug::CatalogLeaseNotAwaited) {
                 touched = Touched::One(update.snapshot.tree);
@@ -206,7 +218,7 @@ impl PendingRequest {
             ChangeInput::Listing(dir) => [Some(DraftSubject::Directory(dir)), None],
             ChangeInput::File(inode) => [file_subject(inode), None],
         };
-        let mut subjects = vec![first, second];
+        let mut subjects = vec![first, second, locks];
         for dir in delegated.named() {
             subjects.push(delegation_subject(view, Some(*dir), Some(client))?);
         }
@@ -260,10 +272,11 @@ impl MetDrafts {
         Ok(met)
     }
 
-    /// The directories whose delegations the request has met.
-    pub fn delegated_directories(&self) -> impl Iterator<Item = InodeId> {
+    /// The directories whose delegations the request has met, and the file whose locks it has.
+    pub fn recalled_inodes(&self) -> impl Iterator<Item = InodeId> {
         self.subjects.iter().filter_map(|subject| match subject {
             DraftSubject::Delegation(dir) => Some(*dir),
+            DraftSubject::Locks { file, .. } => Some(*file),
             DraftSubject::Name(..) | DraftSubject::Directory(_) | DraftSubject::File(_) => None,
         })
     }
@@ -318,7 +331,7 @@ fn walked_to(dir: InodeId, names: &[Name], reply: Option<&ShardReply>) -> Option
 }
 
 /// What a draft could change in the answer to a query.
-fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
+fn subject_of(query: &Q, reply: Option<&ShardReply>, now: Time) -> Option<DraftSubject> {
     match query {
         Q::Lookup { dir, name } => name_subject(*dir, name),
         Q::Walk { dir, names } => walked_to(*dir, names, reply),
@@ -334,12 +347,21 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
             version: None,
             ..
         } => file_subject(*inode),
+        &Q::TestLock {
+            file,
+            client,
+            wanted,
+        } => Some(DraftSubject::Locks {
+            file,
+            client,
+            wanted: vec![wanted],
+            now,
+        }),
         Q::Extents {
             version: Some(_), ..
         }
         | Q::ReadLink { .. }
         | Q::Directory { .. }
-        | Q::TestLock { .. }
         | Q::Tree { .. }
         | Q::Usage
         | Q::VisitTransients { .. }

@@ -1,5 +1,5 @@
-//! Which owners of drafts, delegations and long leases the leader has recalled, and which requests
-//! wait for them (ADR 67).
+//! Which owners of drafts, delegations, leases and locks the leader has recalled, and which
+//! requests wait for them (ADR 67).
 //!
 //! A recall gets its number when the leader sends it. Requests take their tickets from the same
 //! sequence. So an answer counts for exactly the requests with a lower number: they arrived before

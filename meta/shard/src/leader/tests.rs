@@ -3,7 +3,8 @@
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     ContentChange, DestroyTransient, DraftAccess, DraftEnding, EndDraft, Lease, LeaseDetail,
-    LeasedFile, LeasedNames, NewContent, ShardChange, ShardQuery, UnlinkFile,
+    LeasedFile, LeasedNames, LockKind, LockRange, LockSpace, NewContent, SetLocks, ShardChange,
+    ShardQuery, UnlinkFile,
 };
 use eggs_proto::{DRAFT_MS, RECALL_POLL_MS};
 
@@ -26,6 +27,7 @@ struct DraftBench {
     leads_since: Instant,
     /// Whether requests accept long leases, as which owner.
     recall_owner: Option<u64>,
+    detail: LeaseDetail,
 }
 
 fn view(bench: &Bench) -> ShardView<'_> {
@@ -48,6 +50,7 @@ impl DraftBench {
             now: Instant::now(),
             leads_since: Instant::now(),
             recall_owner: None,
+            detail: LeaseDetail::Extents,
         }
     }
 
@@ -112,7 +115,7 @@ impl DraftBench {
             dir: ROOT,
             known: 0,
             names_max: 10,
-            detail: LeaseDetail::Extents,
+            detail: self.detail,
             recall_owner: self.recall_owner,
         };
         let window = LeadershipWindow { epoch, until };
@@ -446,4 +449,57 @@ fn a_new_leader_shows_a_closed_file_without_waiting_for_long_leases() {
     b.elect();
     b.change_as_owner(b.end());
     assert!(matches!(b.unlink(OWNER).1, Wait(..)));
+}
+
+#[test]
+fn a_path_lease_ends_with_the_answer_to_its_recall_and_has_no_quiet_time() {
+    let mut it = DraftBench::new();
+    it.detail = LeaseDetail::Path;
+    assert!(it.is_granted(OTHER), "a draft does not prevent it");
+    it.now += PASSAGE;
+    it.change_as_owner(it.end());
+    it.recall_owner = Some(OWNER);
+    let mut answered = None;
+    for _ in 0..3 {
+        assert!(it.is_granted(OWNER));
+        let (mut change, step) = it.unlink(OTHER);
+        assert!(matches!(step, Wait(..)) && !it.is_granted(OWNER));
+        answered = it.recalled(answered);
+        drop(it.poll(answered));
+        assert_eq!(it.step(&mut change), Serve);
+        (it.leader).finish_request(it.now, change, ChangeOutcome::Applied);
+    }
+    it.recall_owner = None;
+    assert!(!it.is_granted(OWNER), "it could not be recalled");
+}
+
+#[test]
+fn a_request_that_meets_a_lock_waits_only_for_a_holder_that_answers_recalls() {
+    let mut it = DraftBench::new();
+    let file = InodeId::new(eggs_proto::InodeKind::File, ROOT.shard(), 77);
+    let wanted = LockRange::whole(LockSpace::Flock, LockKind::Exclusive);
+    let set = |client, locks: &[LockRange]| {
+        ShardChange::SetLocks(SetLocks {
+            file,
+            client,
+            continues: false,
+            locks: locks.to_vec(),
+        })
+    };
+    let (client, recallable) = (OTHER, [wanted, LockRange::RECALLABLE]);
+    let test = ShardQuery::TestLock {
+        file,
+        client,
+        wanted,
+    };
+    it.change_as_owner(set(OWNER, &[wanted]));
+    assert!(it.query_as(PeerRole::Client, &test).is_none());
+
+    it.change_as_owner(set(OWNER, &recallable));
+    assert!(it.query_as(PeerRole::Client, &test).is_some());
+    assert_eq!(it.change(OTHER, &set(OTHER, &recallable)).1, Serve);
+    let (mut change, step) = it.change(OTHER, &set(OTHER, &[wanted]));
+    it.change_as_owner(set(OWNER, &[]));
+    assert!(it.is_woken(step));
+    assert_eq!(it.step(&mut change), Serve);
 }

@@ -75,11 +75,27 @@ impl StateReader<'_> {
         wanted: &[LockRange],
         now: Time,
     ) -> Result<Option<LockRange>, Fault> {
-        let row = self.locks(file)?.into_iter();
-        Ok(row
-            .filter(|held| held.file == file && held.client != client && now < held.deadline)
-            .flat_map(|held| held.ranges)
-            .find(|held| wanted.iter().any(|range| range.conflicts_with(held))))
+        let others = self.other_locks(file, client, now)?;
+        Ok(others.iter().find_map(|held| held.find_conflict(wanted)))
+    }
+
+    /// The locks that all other clients have of a file.
+    pub(crate) fn other_locks(
+        self,
+        file: InodeId,
+        client: u64,
+        now: Time,
+    ) -> Result<Vec<ClientLocks>, Fault> {
+        let mut row = self.locks(file)?;
+        row.retain(|held| held.file == file && held.client != client && now < held.deadline);
+        Ok(row)
+    }
+}
+
+impl ClientLocks {
+    pub(crate) fn find_conflict(&self, wanted: &[LockRange]) -> Option<LockRange> {
+        let is_in_the_way = |held: &&LockRange| wanted.iter().any(|it| it.conflicts_with(held));
+        self.ranges.iter().find(is_in_the_way).copied()
     }
 }
 

@@ -170,6 +170,7 @@ impl DirectoryCache {
         let directory = self.directories.entry(dir).or_default();
         directory.changes += 1;
         directory.catalog.clear();
+        directory.paths.note_own_change();
         for name in names {
             if let NameState::Inode(inode, _) = directory.name_state(dir, name) {
                 self.files.forget_file(inode);

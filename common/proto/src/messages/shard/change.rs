@@ -143,18 +143,19 @@ impl ShardChange {
         }
     }
 
-    /// Returns true if only a cluster with [`SHARED_DOMAINS`](crate::SHARED_DOMAINS) takes this.
-    pub fn needs_shared_domains(&self) -> bool {
-        use crate::{Policy, redundancy::Placement};
+    /// Returns true if all replicas of a cluster at this level can decode the change.
+    pub fn fits_level(&self, level: crate::FeatureLevel) -> bool {
+        use crate::{Policy, RECALLED_LOCKS, SHARED_DOMAINS, redundancy::Placement};
         let placement = self.new_extent().map(|extent| extent.placement);
-        matches!(placement, Some(Placement::Ruled(_) | Placement::Repair(_)))
-            || matches!(
-                self,
-                Self::RestartExtent(_)
-                    | Self::SetPolicy(SetPolicy {
-                        policy: Policy::Redundancy(_),
-                        ..
-                    })
-            )
+        let is_ruled = matches!(placement, Some(Placement::Ruled(_) | Placement::Repair(_)));
+        match self {
+            Self::SetLocks(request) if request.is_recallable() => level.permits(&RECALLED_LOCKS),
+            Self::RestartExtent(_)
+            | Self::SetPolicy(SetPolicy {
+                policy: Policy::Redundancy(_),
+                ..
+            }) => level.permits(&SHARED_DOMAINS),
+            _other => !is_ruled || level.permits(&SHARED_DOMAINS),
+        }
     }
 }

@@ -90,7 +90,7 @@ pub struct EndDraft {
 /// replies after half of the time-out, or after [`LONG_LEASE_MS`](crate::LONG_LEASE_MS).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecallRequest {
-    /// The owner of drafts, delegations or long leases on this shard.
+    /// The owner of drafts, delegations, leases or locks on this shard.
     pub owner: u64,
     /// The recall in the last reply. The owner has ended all drafts whose files were closed before
     /// it got that reply.
@@ -106,7 +106,8 @@ pub struct RecallId(pub u64);
 pub struct Recall {
     /// What the owner answers with.
     pub id: RecallId,
-    /// The directories whose delegations and leases have to end; `None` for all of the shard.
+    /// The directories whose delegations and leases have to end, or the files whose locks another
+    /// client wants; `None` for all of the shard.
     pub directories: Option<Vec<InodeId>>,
 }
 

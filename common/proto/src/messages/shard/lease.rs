@@ -10,7 +10,8 @@ use crate::{Attributes, Extent, InodeId, Name, NameHash, Time};
 pub struct LeaseRequest {
     /// The client, as in the ids of its changes.
     pub client: u64,
-    /// The directory, on this shard.
+    /// The directory, on this shard. The lease of a frozen one promises nothing new, and only tells
+    /// its names.
     pub dir: InodeId,
     /// The lease whose names the client has, if it wants no further ones. Otherwise 0.
     pub known: u64,
@@ -45,12 +46,16 @@ pub enum LeaseDetail {
         hashes: HashRange,
         with_extents: bool,
     },
+    /// A path lease. It covers only what a path through the directory needs: its attributes, its
+    /// subdirectories and `.snapshots`. Its holder lets no kernel cache them, so a recall ends it
+    /// at once. It needs [`LEASED_RANGES`](crate::LEASED_RANGES).
+    Path,
 }
 
 impl LeaseDetail {
     pub const fn has_extents(self) -> bool {
         match self {
-            Self::Attributes => false,
+            Self::Attributes | Self::Path => false,
             Self::Extents => true,
             Self::Range { with_extents, .. } => with_extents,
         }
@@ -61,6 +66,7 @@ impl LeaseDetail {
     pub const fn without_extents(self) -> Self {
         match self {
             Self::Attributes | Self::Extents => Self::Attributes,
+            Self::Path => Self::Path,
             Self::Range { hashes, .. } => Self::Range {
                 hashes,
                 with_extents: false,
@@ -127,7 +133,7 @@ pub struct LeasedName {
     pub inode: InodeId,
     pub created: Time,
     /// Present if the lease covers the file or symlink: it is on this shard, has no other name and
-    /// no draft, and no change of it is under way.
+    /// no draft, and no change of it is under way. A frozen directory may have it, too.
     pub file: Option<LeasedFile>,
 }
 
@@ -150,6 +156,8 @@ pub enum LeasedNames {
     TooMany,
     /// All names in a range that begins where the requested one does, in the order of listings.
     Range(HashRange, Vec<LeasedName>),
+    /// Some or all subdirectories, for a path lease.
+    Subdirectories(Vec<LeasedName>),
 }
 
 impl LeasedNames {
@@ -158,7 +166,7 @@ impl LeasedNames {
         match self {
             Self::All(names) => Some((HashRange::ALL, names)),
             Self::Range(hashes, names) => Some((hashes, names)),
-            Self::AsKnown | Self::TooMany => None,
+            Self::AsKnown | Self::TooMany | Self::Subdirectories(_) => None,
         }
     }
 }

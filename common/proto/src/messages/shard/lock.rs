@@ -25,6 +25,9 @@ pub enum LockSpace {
     Turn,
     /// A mount has the file open. The collector leaves it alone, whatever its retention is.
     Open,
+    /// The holder answers recalls, so its locks may be more than its programs have. A request that
+    /// meets one of them waits for that answer. It needs [`RECALLED_LOCKS`](crate::RECALLED_LOCKS).
+    Recall,
 }
 
 /// A lock of some bytes of a file.
@@ -38,6 +41,9 @@ pub struct LockRange {
 }
 
 impl LockRange {
+    /// The only lock of [`LockSpace::Recall`].
+    pub const RECALLABLE: Self = Self::whole(LockSpace::Recall, LockKind::Shared);
+
     /// The lock of a mount that has a file open. It keeps the file and this version of it.
     pub const fn open_version(version: InodeId) -> Self {
         Self {
@@ -85,4 +91,17 @@ pub struct SetLocks {
     pub continues: bool,
     /// At most [`LOCK_RANGES_MAX`](crate::LOCK_RANGES_MAX); none to unlock.
     pub locks: Vec<LockRange>,
+}
+
+impl SetLocks {
+    /// The owner as which a client awaits the recalls of its locks, apart from those of its drafts.
+    pub const fn recall_owner(client: u64) -> u64 {
+        !client
+    }
+
+    /// Returns true if the client answers recalls. Its request then waits for no other holder,
+    /// because two of them could wait for each other. After a conflict it sends `TestLock`.
+    pub fn is_recallable(&self) -> bool {
+        self.locks.iter().any(|it| it.space == LockSpace::Recall)
+    }
 }

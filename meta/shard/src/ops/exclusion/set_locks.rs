@@ -31,6 +31,7 @@ impl Operation for SetLocks {
         let is_invalid = |range: &LockRange| {
             range.last < range.first
                 || (range.space, range.kind) == (LockSpace::Open, LockKind::Exclusive)
+                || (range.space == LockSpace::Recall && *range != LockRange::RECALLABLE)
         };
         if self.locks.iter().any(is_invalid) {
             return Err(InvalidArgument::Range.into());

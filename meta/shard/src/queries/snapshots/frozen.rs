@@ -8,8 +8,8 @@ use eggs_proto::shard::{
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
 use eggs_proto::tree::{TreeSums, TreeTotals};
 use eggs_proto::{
-    AclKind, ContentStamp, EncodedAcl, ExtentBody, InodeId, InvalidArgument, Name, Refusal, Time,
-    XattrName,
+    AclKind, ContentStamp, EncodedAcl, Extent, ExtentBody, InodeId, InvalidArgument, Name,
+    NameHash, Refusal, Time, XattrName,
 };
 
 use super::catalog::{catalog_image, find_root, shown_catalog};
@@ -40,10 +40,21 @@ pub(crate) fn answer(read: StateReader<'_>, id: InodeId, query: &Q) -> OpReply {
             version,
             ..
         } => match version.is_none_or(|version| version == id) {
-            true => list_extents(read, id, *offset, *limit)?,
+            true => {
+                let (page, size) = read_extents(read, id, *offset, *limit)?;
+                ShardReply::Extents {
+                    extents: page.entries,
+                    more: page.more,
+                    content: ContentStamp { version: id, size },
+                }
+            }
             false => return Err(Refusal::NoVersion.into()),
         },
-        Q::List { after, limit, .. } => listing::list_hashed(read, id, after.as_ref(), *limit)?,
+        Q::List { after, limit, .. } => {
+            let ReplyPage { entries, more, .. } =
+                listing::read_hashed(read, id, after.as_ref(), NameHash(u64::MAX), *limit)?;
+            ShardReply::Listing { entries, more }
+        }
         Q::ListSorted(wanted) => {
             let (own, page) = (own_directory()?, listing::list_sorted(read, wanted)?);
             ShardReply::Sorted(SortedPage {
@@ -164,8 +175,13 @@ fn sum_tree(read: StateReader<'_>, id: InodeId) -> OpResult<TreeSums> {
     Ok(catalog.published().fold(roots, |all, it| all.plus(it.sums)))
 }
 
-/// The extents of the parts from `offset` on, each cut at the end of its part.
-fn list_extents(read: StateReader<'_>, id: InodeId, mut offset: u64, limit: u32) -> OpReply {
+/// The extents of the parts from `offset` on, each cut at the end of its part, and the file's size.
+pub(crate) fn read_extents(
+    read: StateReader<'_>,
+    id: InodeId,
+    mut offset: u64,
+    limit: u32,
+) -> OpResult<(ReplyPage<Extent>, u64)> {
     let mut page = ReplyPage::new(limit);
     let size = loop {
         let part = read.part_at(id, offset)?;
@@ -190,9 +206,6 @@ fn list_extents(read: StateReader<'_>, id: InodeId, mut offset: u64, limit: u32)
             break size;
         }
     };
-    Ok(ShardReply::Extents {
-        extents: page.entries,
-        more: offset < size,
-        content: ContentStamp { version: id, size },
-    })
+    page.more = offset < size;
+    Ok((page, size))
 }

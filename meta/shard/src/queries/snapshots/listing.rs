@@ -8,7 +8,9 @@ use eggs_proto::shard::{
     SortedEntry, SortedListing,
 };
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
-use eggs_proto::{Attributes, InodeId, InvalidArgument, Name, Refusal, SORT_BOUND_BYTES_MAX};
+use eggs_proto::{
+    Attributes, InodeId, InvalidArgument, Name, NameHash, Refusal, SORT_BOUND_BYTES_MAX,
+};
 
 use super::catalog::{root_dentry, shown_catalog};
 use super::frozen::{describe_entry, take_xattr};
@@ -39,20 +41,21 @@ pub(super) fn position_after(after: Option<&DirectoryCursor>) -> Vec<u8> {
     }
 }
 
-/// Answers `List`.
-pub(super) fn list_hashed(
+/// The entries for `List`, as if the directory had no hash beyond `last`.
+pub(crate) fn read_hashed(
     read: StateReader<'_>,
     id: InodeId,
     after: Option<&DirectoryCursor>,
+    last: NameHash,
     limit: u32,
-) -> OpReply {
+) -> OpResult<ReplyPage<ListEntry>> {
     let (mut page, from) = (ReplyPage::new(limit), position_after(after));
     let wanted = page.entries_left() + 1;
     let mut found = Vec::new();
     if let Some(tree) = id.catalog_owner() {
         for info in shown_catalog(read, tree)?.published() {
             let (hash, name) = (info.name.hash_in(id), info.name.clone());
-            if key::hashed_position(hash, Some(&name)) >= from {
+            if key::hashed_position(hash, Some(&name)) >= from && hash <= last {
                 found.push((hash, name, root_dentry(read, info)?));
             }
         }
@@ -60,7 +63,11 @@ pub(super) fn list_hashed(
     } else {
         let (dir, mut rows) = (read.frozen_directory(id)?, Vec::new());
         read.visit_entries(dir, SnapshotSection::Entries, &from, |position, entry| {
-            rows.push((key::parse_hashed(position)?, entry.record));
+            let (hash, name) = key::parse_hashed(position)?;
+            if hash > last {
+                return Ok(ControlFlow::Break(()));
+            }
+            rows.push(((hash, name), entry.record));
             Ok(continue_if(rows.len() < wanted))
         })?;
         for ((hash, name), record) in rows {
@@ -71,8 +78,7 @@ pub(super) fn list_hashed(
         let bytes = ENTRY_BYTES + name.as_bytes().len();
         page.add_entry(ListEntry { hash, name, dentry }, bytes)
     });
-    let (entries, more) = (page.entries, page.more);
-    Ok(ShardReply::Listing { entries, more })
+    Ok(page)
 }
 
 /// The entries for `ListSorted`.
