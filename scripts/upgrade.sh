@@ -27,5 +27,5 @@ build_programs "$newer" --features eggs-meta-server/next-level
 
 export EGGS_OLDER_PROGRAMS=$older/release EGGS_NEWER_PROGRAMS=$newer/release EGGS_UPGRADE_ROUNDS=$rounds
 cargo nextest run --release --locked --workspace --tests --no-capture --run-ignored only \
-    -E 'test(/^(rolling_restart|mount_restarts)::/)'
+    -E 'test(/^(rolling_restart|mount_restarts|small_clusters)::/)'
 "$CARGO_TARGET_DIR/release/eggstests" run --older-programs "$older/release" --nemesis "$nemeses" --seed "${EGGS_SEED:-0}"

@@ -315,9 +315,7 @@ impl RollingCluster {
         std::thread::sleep(Duration::from_secs(3));
         set_policy()?;
         // Clients may stay old.
-        let mut old_client = self
-            .cluster
-            .program(&older.join("eggscli").to_string_lossy());
+        let mut old_client = self.cluster.program(older.join("eggscli"));
         let said = old_client
             .args(["write", "/by-old-client", "text"])
             .output()?;

@@ -2,18 +2,20 @@
 
 use std::fs;
 use std::io::{ErrorKind, Write as _};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use eggs_client::FollowLast;
 use eggs_harness::{
-    ClusterOptions, ExtraMount, ImpatientCollector, SeededContent, TestCluster, eventually, get,
-    get_json,
+    ClusterOptions, ExtraMount, ImpatientCollector, SeededContent, TestCluster, eventually,
 };
 use eggs_proto::redundancy::{Losses, StoredBlocks};
 use eggs_proto::{BlockState, ExtentBody, PLACEMENT_SLACK_BYTES, Scheme};
 use serde_json::Value;
+
+use crate::rolling_restart::folder_in;
 
 const BOUND: Duration = Duration::from_secs(120);
 const HOST_AND_DISK: Losses = Losses {
@@ -41,12 +43,22 @@ fn content(bytes: usize) -> Vec<u8> {
     SeededContent { seed, bytes }.make()
 }
 
+/// Only `fsync` reports a refusal to Rust.
+fn write_synced(path: &Path, data: &[u8]) -> std::io::Result<()> {
+    let mut file = fs::File::create(path)?;
+    file.write_all(data).and_then(|()| file.sync_all())
+}
+
 /// Writes a file of each size into a new directory.
 fn write_set(cluster: &TestCluster, dir: &str) -> Result<()> {
-    fs::create_dir(cluster.mount().join(dir))?;
+    write_set_in(&cluster.mount(), dir)
+}
+
+fn write_set_in(mount: &Path, dir: &str) -> Result<()> {
+    fs::create_dir(mount.join(dir))?;
     for bytes in SIZES {
         let name = format!("{dir}/{bytes}");
-        fs::write(cluster.mount().join(&name), content(bytes)).context(name)?;
+        write_synced(&mount.join(&name), &content(bytes)).context(name)?;
     }
     Ok(())
 }
@@ -243,16 +255,20 @@ fn writers_go_on_while_all_hosts_restart_in_turn() -> Result<()> {
     cluster.check_metadata()
 }
 
+fn disks_of(cluster: &TestCluster, host: &str) -> Result<Vec<String>> {
+    let status: Value = serde_json::from_str(&cluster.cli(&["--json", "status"])?.stdout)?;
+    let disks = status["disks"].as_array().context("no disks")?.iter();
+    let disks = disks.filter(|disk| disk.to_string().contains(&format!("\"{host}\"")));
+    let ids = disks.filter_map(|disk| disk["disk_id"].as_str());
+    Ok(ids.map(str::to_owned).collect())
+}
+
 #[test]
 fn a_drained_host_leaves_a_narrower_form_and_its_return_is_worth_a_conversion() -> Result<()> {
     let cluster = start(4)?;
     write_set(&cluster, "files")?;
     let _collector = ImpatientCollector::replace_first(&cluster)?;
-    let status: Value = serde_json::from_str(&cluster.cli(&["--json", "status"])?.stdout)?;
-    let disks = status["disks"].as_array().context("no disks")?.iter();
-    let disks = disks.filter(|disk| disk.to_string().contains("\"blocks3\""));
-    let disks = Vec::from_iter(disks.filter_map(|disk| disk["disk_id"].as_str()));
-    ensure!(disks.len() == 4, "{status}");
+    let disks = disks_of(&cluster, "blocks3")?;
     cluster.operate(&format!("disk drain --wait {}", disks.join(" ")))?;
     wait_for_full_form(&cluster, &paths_of("files"), "7+5")?;
     check_set(&cluster, "files")?;
@@ -317,9 +333,7 @@ fn the_smallest_host_limits_the_space_and_is_named_when_it_is_full() -> Result<(
     let forecast = wait_for_df(80 << 20..100 << 20)?;
     let (data, mut written) = (content(FILE_BYTES as usize), 0);
     let refusal = loop {
-        // Only `fsync` reports a refusal to Rust.
-        let mut file = fs::File::create(cluster.mount().join(written.to_string()))?;
-        if let Err(error) = file.write_all(&data).and_then(|()| file.sync_all()) {
+        if let Err(error) = write_synced(&cluster.mount().join(written.to_string()), &data) {
             break error;
         }
         written += FILE_BYTES;
@@ -340,20 +354,92 @@ fn the_smallest_host_limits_the_space_and_is_named_when_it_is_full() -> Result<(
     Ok(())
 }
 
-/// The requests of one kind that all block servers have got.
-fn count_requests(cluster: &TestCluster, kind: &str) -> Result<u64> {
-    let (_, targets) = get_json(cluster.http(), "/api/v1/targets")?;
-    let (name, mut sum) = (format!("eggs_blocks_requests_total{{kind=\"{kind}\"}} "), 0);
-    for target in targets.as_array().context("no targets")? {
-        if target["labels"]["program"] == "eggsblocks" {
-            let address = target["targets"][0].as_str().context("no address")?;
-            let (_, text) = get(address.parse()?, "/metrics").unwrap_or_default(); // it may be dead
-            let found = text.lines().find_map(|line| line.strip_prefix(&name));
-            sum += found.map_or(Ok(0), str::parse::<u64>)?;
+#[test]
+fn files_that_have_filled_a_cluster_during_an_outage_get_their_full_form() -> Result<()> {
+    const FILE_BYTES: usize = 8 << 20;
+    if !rustix::process::geteuid().is_root() {
+        eprintln!("skipped: mounting a small disk needs root");
+        return Ok(());
+    }
+    // A fifth disk on each host gives the cluster room for repair, which writers leave free.
+    let cluster = TestCluster::start(ClusterOptions {
+        args: &[
+            "--meta-replicas=1",
+            "--failure-domains=3",
+            "--hdd-per-domain=5",
+            "--flash-per-domain=0",
+        ],
+        small_disks: &[("blocks0", 1024), ("blocks1", 1024), ("blocks2", 1024)],
+        ..ClusterOptions::default()
+    })?;
+    cluster.eggsrun(&["kill", "blocks0"])?.ok()?;
+    let (data, mut paths) = (content(FILE_BYTES), Vec::new());
+    let refusal = loop {
+        let name = paths.len().to_string();
+        match write_synced(&cluster.mount().join(&name), &data) {
+            Ok(()) => paths.push(format!("/{name}")),
+            Err(error) => break error,
+        }
+        // A writer that outruns the reports of the disks would take the room for repair, too.
+        let on_disks = (2 * paths.len() * FILE_BYTES) as u64;
+        eventually(BOUND, || {
+            let status: Value = serde_json::from_str(&cluster.cli(&["--json", "status"])?.stdout)?;
+            let disks = status["disks"].as_array().context("no disks")?.iter();
+            let reported: u64 = disks.filter_map(|it| it["used_bytes"].as_u64()).sum();
+            ensure!(reported + 8 * FILE_BYTES as u64 >= on_disks);
+            Ok(())
+        })?;
+    };
+    assert_eq!(refusal.kind(), ErrorKind::StorageFull);
+    cluster.eggsrun(&["start", "blocks0"])?.ok()?;
+    let _collector = ImpatientCollector::replace_first(&cluster)?;
+    // The collector erases the old blocks only minutes later, so not all files fit before that.
+    eventually(BOUND, || {
+        let forms = stored_forms(&cluster, &paths)?;
+        ensure!(forms.iter().any(|it| it.1 >= HOST_AND_DISK), "{forms:?}");
+        Ok(())
+    })?;
+    cluster.check_metadata()
+}
+
+#[test]
+#[ignore = "needs the programs of two versions: make upgrade-test"]
+fn clients_of_the_last_release_read_and_write_beside_the_new_forms() -> Result<()> {
+    let daemon = folder_in("EGGS_OLDER_PROGRAMS")?.join("eggsfuse");
+    for hosts in [1, 3, 5, 14] {
+        let cluster = start(hosts)?;
+        let secret = cluster.dir().join("secret/client");
+        let check_with_older = |dir: &str| {
+            let older = ExtraMount::start_daemon(&cluster, cluster.program(&daemon), &secret, &[])?;
+            for bytes in SIZES {
+                let read = fs::read(older.point().join(format!("{dir}/{bytes}")))?;
+                ensure!(read == content(bytes), "{dir}/{bytes} on {hosts} hosts");
+            }
+            Ok(older)
+        };
+        write_set(&cluster, "newer")?;
+        let older = check_with_older("newer")?;
+        write_set_in(older.point(), "older")?;
+        check_set(&cluster, "older")?;
+        let forms = stored_forms(&cluster, &paths_of("older"))?;
+        let promised = stored_forms(&cluster, &paths_of("newer"))?;
+        let least = promised.iter().map(|it| it.1).min().context("no extent")?;
+        let is_as_safe = |losses: Losses| losses.failures() >= least.failures();
+        assert!(forms.iter().all(|it| is_as_safe(it.1)), "{forms:?}");
+        if hosts > 1 {
+            cluster.eggsrun(&["kill", "blocks0"])?.ok()?;
+            write_set(&cluster, "interim")?;
+            write_set_in(older.point(), "degraded")?;
+            for dir in ["newer", "older", "interim", "degraded"] {
+                check_with_older(dir)?;
+            }
         }
     }
-    Ok(sum)
+    Ok(())
 }
+
+const BLOCK_READS: [&str; 1] = ["eggs_blocks_requests_total{kind=\"read\"}"];
+const BLOCK_WRITES: [&str; 1] = ["eggs_blocks_requests_total{kind=\"write\"}"];
 
 #[test]
 fn one_request_reads_a_small_file() -> Result<()> {
@@ -367,11 +453,13 @@ fn one_request_reads_a_small_file() -> Result<()> {
         let names = Vec::from_iter((0..FILES).map(|number| format!("{bytes}-{number}")));
         // A starved machine adds requests, because clients ask further disks if one is late.
         eventually(BOUND, || {
-            let (data, before) = (content(bytes), count_requests(&cluster, "write")?);
-            for name in &names {
-                fs::write(cluster.mount().join(name), &data)?;
-            }
-            let writes = count_requests(&cluster, "write")? - before;
+            let data = content(bytes);
+            let writes = cluster.count_during(&BLOCK_WRITES, || {
+                for name in &names {
+                    fs::write(cluster.mount().join(name), &data)?;
+                }
+                Ok(())
+            })?;
             ensure!(writes <= FILES * 8 + 4, "{writes} writes of {bytes} bytes");
             Ok(())
         })?;
@@ -380,11 +468,12 @@ fn one_request_reads_a_small_file() -> Result<()> {
     for (bytes, names) in &paths {
         eventually(BOUND, || {
             let cold = ExtraMount::start(&cluster, &cluster.dir().join("secret/client"), &[])?;
-            let before = count_requests(&cluster, "read")?;
-            for name in names {
-                assert!(fs::read(cold.point().join(name))? == content(*bytes));
-            }
-            let reads = count_requests(&cluster, "read")? - before;
+            let reads = cluster.count_during(&BLOCK_READS, || {
+                for name in names {
+                    assert!(fs::read(cold.point().join(name))? == content(*bytes));
+                }
+                Ok(())
+            })?;
             ensure!(reads * 10 <= FILES * 11, "{reads} reads of {bytes} bytes");
             Ok(())
         })?;
@@ -399,11 +488,13 @@ fn one_request_reads_a_small_file() -> Result<()> {
         cluster.eggsrun(&["kill", host])?.ok()?;
     }
     eventually(BOUND, || {
-        let before = count_requests(&cluster, "read")?;
-        for path in &all {
-            cluster.cli(&["cat", path])?;
-        }
-        ensure!(count_requests(&cluster, "read")? - before <= FILES + 3);
+        let reads = cluster.count_during(&BLOCK_READS, || {
+            for path in &all {
+                cluster.cli(&["cat", path])?;
+            }
+            Ok(())
+        })?;
+        ensure!(reads <= FILES + 3, "{reads} reads");
         Ok(())
     })?;
     cluster.check_metadata()

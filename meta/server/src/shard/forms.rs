@@ -5,8 +5,20 @@
 
 use eggs_cluster::KnownCluster;
 use eggs_proto::redundancy::ExtentForms;
-use eggs_proto::shard::{DirectoryInfo, ShardQuery, ShardReply, ShardRequest};
-use eggs_proto::{Policy, PolicyKind, PolicySet, SHARED_DOMAINS};
+use eggs_proto::shard::{
+    DirectoryInfo, LeaseDetail, LeaseRequest, ShardQuery, ShardReply, ShardRequest,
+};
+use eggs_proto::{InodeId, Policy, PolicyKind, PolicySet, SHARED_DOMAINS};
+
+/// Returns true if a client of 0.3.0 may be asking for a lease of the root. That lease must not say
+/// that the root has no policy, or the client would use the schemes that are built into it.
+pub(super) fn may_be_shown_schemes(wanted: &LeaseRequest) -> bool {
+    let is_old_detail = matches!(
+        wanted.detail,
+        LeaseDetail::Attributes | LeaseDetail::Extents
+    );
+    wanted.dir == InodeId::ROOT && is_old_detail
+}
 
 /// How a client wants to see the extent policy of a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -30,6 +30,7 @@ use tokio::sync::oneshot;
 
 use super::context::RequestContext;
 use super::cut::check_unpinned;
+use super::forms::may_be_shown_schemes;
 use super::service::ShardService;
 use crate::errors::require_leader;
 
@@ -244,7 +245,7 @@ impl ShardService {
         });
         let mut reply = granted??;
         if let ShardReply::Leased(Some(lease)) = &mut reply
-            && self.retention.has_lock(wanted.dir)
+            && (self.retention.has_lock(wanted.dir) || may_be_shown_schemes(wanted))
         {
             lease.inherits_from = None;
         }
