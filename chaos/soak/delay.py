@@ -22,12 +22,17 @@ TUNSETOFFLOAD, TUN_F_CSUM, TUN_F_TSO4 = 0x400454D0, 0x1, 0x2
 FRAME_BYTES_MAX, FRAMES_MAX = 1 << 17, 4096
 
 
-def start_delay():
-    """Adds the device to the bridge of the hosts. Its process ends with their namespaces."""
+def start_device(seconds):
+    """Makes the device. Its process ends with the namespaces of the caller."""
     with open('/dev/net/tun', 'r+b', buffering=0) as tap:
         fcntl.ioctl(tap, TUNSETIFF, struct.pack('16sH22x', DEVICE.encode(), IFF_TAP | IFF_NO_PI | IFF_VNET_HDR))
         fcntl.ioctl(tap, TUNSETOFFLOAD, TUN_F_CSUM | TUN_F_TSO4)
-        subprocess.Popen([sys.executable, __file__], stdin=tap)
+        subprocess.Popen([sys.executable, __file__, str(seconds)], stdin=tap, env=os.environ | {'PYTHONPATH': ':'.join(sys.path)})
+
+
+def start_delay():
+    """Adds the device to the bridge of the hosts."""
+    start_device(DELAY_SECONDS)
     run('ip', 'link', 'set', DEVICE, 'master', 'hosts', 'up', 'txqueuelen', FRAMES_MAX)
     # Only ARP tells the bridge where a host is, so it must not forget that.
     run('bridge', 'link', 'set', 'dev', DEVICE, 'learning', 'off', 'flood', 'off', 'mcast_flood', 'off')
@@ -41,7 +46,7 @@ def delay_packets(host):
     run('tc', 'filter', 'add', *link, *f'ingress protocol ip u32 match u32 0 0 action mirred egress redirect dev {DEVICE}'.split())
 
 
-def forward_frames(tap):
+def forward_frames(tap, seconds):
     # Without this priority, a busy machine adds several milliseconds. Some containers refuse it.
     with contextlib.suppress(PermissionError):
         os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
@@ -51,10 +56,10 @@ def forward_frames(tap):
         select.select([tap], [], [], max(waiting[0][0] - time.monotonic(), 0) if waiting else None)
         with contextlib.suppress(BlockingIOError):
             while len(waiting) < FRAMES_MAX:
-                waiting.append((time.monotonic() + DELAY_SECONDS, os.read(tap, FRAME_BYTES_MAX)))
+                waiting.append((time.monotonic() + seconds, os.read(tap, FRAME_BYTES_MAX)))
         while waiting and waiting[0][0] <= time.monotonic():
             os.write(tap, waiting.popleft()[1])
 
 
 if __name__ == '__main__':
-    forward_frames(sys.stdin.fileno())
+    forward_frames(sys.stdin.fileno(), float(sys.argv[1]))

@@ -32,9 +32,19 @@ bench-mount: bench-programs $(if $(IS_ROOT),bench-jobs) ## also small files and 
 	$(if $(BASELINE),BASELINE=$(BASELINE)) $(BENCH) mount $(MOUNT)
 
 PEERS ?= ceph moosefs
-bench-jobs: $(MEASURED_TARGET) $(JOB_PACKAGES) ## whole jobs on the mount, beside CephFS and MooseFS; needs root and 30 GB; PEERS=moosefs or JOBS="--only tar,find" for less
+RUN_JOBS = PEERS="$(PEERS)" PATH="$(MEASURED_BIN):$$PATH" $(RECORD) scripts/with-cluster.sh chaos/bench/jobs/run.sh $(JOB_PACKAGES) --json
+job-programs: $(MEASURED_TARGET) $(JOB_PACKAGES)
 	@for peer in $(PEERS); do scripts/deps.sh $$peer || exit; done
-	PEERS="$(PEERS)" PATH="$(MEASURED_BIN):$$PATH" $(RECORD) scripts/with-cluster.sh chaos/bench/jobs/run.sh $(JOB_PACKAGES) --json $(JOBS)
+
+bench-jobs: job-programs ## whole jobs on the mount, beside CephFS and MooseFS; needs root and 30 GB; PEERS=moosefs or JOBS="--only tar,find" for less
+	$(RUN_JOBS) $(JOBS)
+
+bench-jobs-delayed: job-programs ## the jobs of training with a round trip of 2 ms
+	@scripts/deps.sh cluster-test
+	DELAYED=1 $(RUN_JOBS) --only training,accelerators --rounds 1 $(JOBS)
+
+bench-jobs-hung: job-programs ## the jobs of training while one server of disks hangs
+	$(RUN_JOBS) --only training,accelerators --rounds 1 --hung-disk $(JOBS)
 
 bench-repair: bench-programs ## one of 16 disks, rebuilt by 1, 2 and 4 collectors
 	$(BENCH) repair

@@ -10,6 +10,7 @@ import mmap
 import os
 import random
 import shutil
+import signal
 import sqlite3
 import statistics
 import subprocess
@@ -18,10 +19,11 @@ import tempfile
 import time
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, contextmanager, nullcontext
 from pathlib import Path
 
 from counters import read_counters
+from training import COMPUTE_SECONDS, TRAINING_JOBS
 
 NOISE = random.Random(1).randbytes(8 << 20)
 SAMPLES, SAMPLE_BYTES, CLASSES, THREADS = 2000, 110_000, 20, 8
@@ -29,6 +31,7 @@ TENSORS = 64  # of the size of NOISE
 ROWS, COMMITS = 64_000, 200  # a row has 1,000 bytes
 IDLE_SECONDS = 30
 COUNTS = "entries", "queries", "block requests", "FUSE requests", "bytes fetched"
+DISK_SERVERS = {"eggs": "eggsblocks", "mfs": "mfschunkserver", "ceph": "ceph-osd"}
 
 
 def run(command, **environment):
@@ -124,6 +127,7 @@ JOBS = [
     ("SQLite, fill", Jobs.fill_database),
     ("SQLite, commits with a journal", lambda jobs: jobs.commit_rows("delete")),
     ("SQLite, commits with WAL", lambda jobs: jobs.commit_rows("wal")),
+    *TRAINING_JOBS,
 ]
 
 
@@ -182,7 +186,19 @@ def measure_job(prefix, jobs, name, job):
     return measure(prefix, lambda: (job(delegated), sync_directories(delegated.top)))
 
 
-def measure_rounds(mounts, packages, rounds, only):
+@contextmanager
+def hung_disk(prefix):
+    """Stops one server of disks. Its connections stay open, so each system has to notice that by itself."""
+    names = {path.parent: path.read_text().strip() for path in Path("/proc").glob("[0-9]*/comm")}
+    server = min(int(path.name) for path, name in names.items() if name == DISK_SERVERS[prefix])
+    os.kill(server, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(server, signal.SIGCONT)
+
+
+def measure_rounds(mounts, packages, rounds, only, hangs):
     """Returns the medians of seconds, CPU seconds and flushes, by job and mount."""
     runs = defaultdict(lambda: defaultdict(list))
     files = sum(path.is_file() for path in packages.rglob("*"))
@@ -194,7 +210,8 @@ def measure_rounds(mounts, packages, rounds, only):
                 if name.endswith("cold"):
                     os.sync()
                     Path("/proc/sys/vm/drop_caches").write_text("3")
-                runs[name][prefix].append(measure_job(prefix, jobs, name, job))
+                with hung_disk(prefix) if hangs and name.endswith(("cold", "again")) else nullcontext():
+                    runs[name][prefix].append(measure_job(prefix, jobs, name, job))
                 print(f"{prefix}: {name}: {runs[name][prefix][-1][0]:.2f} s", file=sys.stderr)
             shutil.rmtree(jobs.top)
     return {
@@ -209,6 +226,8 @@ def print_table(results, prefixes):
     for name, by_mount in results.items():
         cells = (f"{seconds:.2f} ({cpu:.2f}, {flushes:.0f})" for seconds, cpu, flushes, *_ in by_mount.values())
         times = [seconds for seconds, *_ in by_mount.values()]
+        if name in COMPUTE_SECONDS:
+            cells = (f"{cell}, {COMPUTE_SECONDS[name] / seconds:.0%} busy" for cell, seconds in zip(list(cells), times))
         counts = ", ".join(f"{count:.0f}" for count in by_mount[prefixes[0]][3:])
         print(f"| {name} | {' | '.join(cells)} | {times[0] / times[-1]:.2f} | {counts} |")
 
@@ -219,6 +238,8 @@ def list_figures(results):
         for prefix, values in by_mount.items():
             for value, (what, unit) in zip(values, [("time", "s"), ("CPU", "s"), *((it, "") for it in ("flushes", *COUNTS))]):
                 yield {"what": f"{name}: {prefix}: {what}", "value": value, "unit": unit}
+            if name in COMPUTE_SECONDS:
+                yield {"what": f"{name}: {prefix}: busy", "value": 100 * COMPUTE_SECONDS[name] / values[0], "unit": "%"}
 
 
 def main():
@@ -227,9 +248,12 @@ def main():
     parser.add_argument("--packages", type=Path, required=True, help="a folder into which pip has installed numpy")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--only", type=lambda text: tuple(text.split(",")), default="", help="jobs whose names begin so")
+    parser.add_argument("--hung-disk", action="store_true", help="one server of disks hangs during each job that reads")
     parser.add_argument("--json", action="store_true")
     args = parser.parse_args()
-    results = measure_rounds(args.mounts, args.packages, args.rounds, args.only)
+    if args.hung_disk:
+        os.environ.pop("EGGS_COUNTERS", None)  # the server that hangs has no metrics either
+    results = measure_rounds(args.mounts, args.packages, args.rounds, args.only, args.hung_disk)
     if "idle".startswith(args.only):
         time.sleep(IDLE_SECONDS)  # for the work that the jobs have left
         results["idle"] = {prefix: measure(prefix, lambda: time.sleep(IDLE_SECONDS)) for prefix, _ in args.mounts}

@@ -1,9 +1,14 @@
 #!/usr/bin/env bash
 # `make bench WHAT=jobs`: run.sh PACKAGES [OPTION...], inside scripts/with-cluster.sh, whose namespaces take all processes with them.
-# PACKAGES is a folder with numpy. $PEERS has `moosefs`, `ceph`, or both.
+# PACKAGES is a folder with numpy. $PEERS has `moosefs`, `ceph`, or both. With $DELAYED, the mounts are 2 ms away from their servers.
 set -euo pipefail
 packages=$1
 shift
+client=()
+if [ -n "${DELAYED:-}" ]; then
+    python3 -B "$(dirname "$0")/delay_mounts.py" 4242 >&2
+    client=(setpriv --regid 4242 --clear-groups)
+fi
 
 # Three copies, and fsync of the change log and of each chunk: the nearest that it comes to the promises of EggsFS.
 start_moosefs() {
@@ -22,7 +27,7 @@ start_moosefs() {
             HDD_FSYNC_BEFORE_CLOSE=1 MASTER_HOST=$address CSSERV_LISTEN_PORT=943$number >"$dir/$number/server.cfg"
         mfschunkserver -c "$dir/$number/server.cfg" start
     done
-    mfsmount -H $address "$dir/mnt"
+    "${client[@]}" mfsmount -H $address "$dir/mnt"
     mfssetgoal -r 3 "$dir/mnt"
     timeout 120 sh -c "until dd if=/dev/zero of='$dir/mnt/ready' count=1 conv=fsync; do sleep 1; done"
 }
@@ -51,7 +56,7 @@ start_ceph() {
     for pool in names content; do ceph osd pool create $pool 32; done
     ceph fs new jobs names content
     timeout 180 sh -c 'until ceph mds stat | grep up:active; do sleep 1; done'
-    ceph-fuse "$dir/mnt" && timeout 120 dd if=/dev/zero of="$dir/mnt/ready" count=1 conv=fsync
+    "${client[@]}" ceph-fuse "$dir/mnt" && timeout 120 dd if=/dev/zero of="$dir/mnt/ready" count=1 conv=fsync
 }
 
 mounts=()
@@ -60,7 +65,7 @@ for peer in $PEERS; do
     mounts+=("${peer/moosefs/mfs}=$WORK/$peer/mnt")
 done
 mkdir "$WORK/counted"
-eggsfuse --mount "$WORK/counted" --http 127.0.0.1:9100 2>"$WORK/counted.log" &
-timeout 60 sh -c "until mountpoint -q '$WORK/counted'; do sleep 0.1; done"
+"${client[@]}" eggsfuse --mount "$WORK/counted" --http 127.0.0.1:9100 2>"$WORK/counted.log" &
+"${client[@]}" timeout 60 sh -c "until mountpoint -q '$WORK/counted'; do sleep 0.1; done"
 export EGGS_COUNTERS='127.0.0.1:5000 127.0.0.1:9100'
-python3 -B "$(dirname "$0")/jobs.py" --packages "$packages" "$@" "eggs=$WORK/counted" "${mounts[@]}"
+"${client[@]}" python3 -B "$(dirname "$0")/jobs.py" --packages "$packages" "$@" "eggs=$WORK/counted" "${mounts[@]}"
