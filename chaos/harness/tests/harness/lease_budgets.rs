@@ -109,12 +109,15 @@ fn train_from_one_directory(count: usize) -> Result<()> {
             0.1 * all,
             || read_epoch(&dir, &names, 2),
         )?;
+        let mount = new_mount(&cluster)?;
+        let dir = mount.point().join(place);
+        demand(
+            &cluster,
+            &format!("ls -l {place}"),
+            0.01 * all + path,
+            || list_long(&dir, count),
+        )?;
     }
-    let mount = new_mount(&cluster)?;
-    let dir = mount.point().join("data");
-    demand(&cluster, "ls -l", 0.01 * all + path, || {
-        list_long(&dir, count)
-    })?;
 
     let mount = new_mount(&cluster)?;
     let (dir, few) = (mount.point().join("data"), &names[..count / 20]);

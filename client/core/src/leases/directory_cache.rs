@@ -31,7 +31,7 @@ use eggs_proto::{
 use super::file_cache::{CachedFile, FileCache, FileOrigin, UnfinishedChanges};
 use crate::Page;
 use demand::{Miss, NameDemand, PAGE_NAMES_MAX};
-use names::{CachedName, KnownNames, name_key};
+use names::{CachedName, KnownNames, NameKey};
 use paths::PathDemand;
 pub(crate) use paths::PathLease;
 
@@ -185,6 +185,14 @@ pub(crate) struct SentLeaseRequest {
 }
 
 impl CachedDirectory {
+    /// The place of a name in the listing. A frozen directory has the order of its source.
+    fn name_key(&self, dir: InodeId, name: &Name) -> NameKey {
+        let source = InodeId::try_from(self.lease)
+            .ok()
+            .filter(|_| dir.is_frozen());
+        (name.hash_in(source.unwrap_or(dir)), name.clone())
+    }
+
     /// Until when no other client changes names, or the attributes of the directory.
     fn names_until(&self) -> Duration {
         match self.is_held {
@@ -232,7 +240,7 @@ impl CachedDirectory {
 
     /// What a name refers to, if the lease has not ended.
     fn name_state(&self, dir: InodeId, name: &Name) -> NameState {
-        match self.names.state_of(&name_key(dir, name)) {
+        match self.names.state_of(&self.name_key(dir, name)) {
             _ if self.changing.contains_key(name) => NameState::Unknown,
             // Listings leave `.snapshots` out.
             NameState::Free if name.is_catalog() => NameState::Unknown,
@@ -284,7 +292,7 @@ impl CachedDirectory {
                 is_miss.then_some(Miss::Listing(first_hash(after)))
             }
             DirectoryUse::Lookup(name) => {
-                let key = name_key(dir, name);
+                let key = self.name_key(dir, name);
                 let is_changing = self.changing.contains_key(name);
                 let is_miss = match self.names.state_of(&key) {
                     _ if is_changing => true,
@@ -326,11 +334,9 @@ impl CachedDirectory {
         let mut files = Vec::new();
         for leased in names {
             let is_changing = self.changing.contains_key(&leased.name);
-            let (hash, stands) = (
-                leased.name.hash_in(dir),
-                NameState::Inode(leased.inode, leased.created),
-            );
-            if let Some(entry) = self.names.learn((hash, leased.name), stands, asked)
+            let key @ (hash, _) = self.name_key(dir, &leased.name);
+            let stands = NameState::Inode(leased.inode, leased.created);
+            if let Some(entry) = self.names.learn(key, stands, asked)
                 && !is_changing
             {
                 entry.is_uncovered = leased.file.is_none();
@@ -342,7 +348,7 @@ impl CachedDirectory {
 
     /// What the cache has of the names that this client is changing.
     fn states_of_changing(&self, dir: InodeId) -> Vec<NameState> {
-        let keys = self.changing.keys().map(|name| name_key(dir, name));
+        let keys = self.changing.keys().map(|name| self.name_key(dir, name));
         keys.map(|key| self.names.state_of(&key)).collect()
     }
 
@@ -677,7 +683,8 @@ impl DirectoryCache {
         }
         if !directory.changing.contains_key(name) {
             self.names -= directory.names.weight();
-            (directory.names).learn(name_key(dir, name), stands, query_stamp.0);
+            let key = directory.name_key(dir, name);
+            directory.names.learn(key, stands, query_stamp.0);
             self.names += directory.names.weight();
         }
     }

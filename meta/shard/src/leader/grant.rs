@@ -56,15 +56,16 @@ pub(crate) fn lease_reply(
 }
 
 /// The reply for a frozen directory. That never changes, so the leader need not remember the lease.
+/// Its id is the inode of the source directory, which the client needs to hash names as the shard
+/// does.
 pub(super) fn frozen_reply(read: StateReader<'_>, wanted: &LeaseRequest) -> OpReply {
-    const ID: u64 = 1;
-    read.frozen_directory(wanted.dir)?;
+    let id = read.frozen_directory(wanted.dir)?.series.source.get();
     let attributes = frozen::read_image(read, wanted.dir)?.attributes;
     Ok(ShardReply::Leased(Some(Lease {
-        id: ID,
+        id,
         ms: FROZEN_LEASE_MS,
         attributes,
-        names: choose_names(read, wanted, ID, attributes.size, &|_| false)?,
+        names: choose_names(read, wanted, id, attributes.size, &|_| false)?,
         inherits_from: None,
     })))
 }

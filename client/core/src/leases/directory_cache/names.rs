@@ -40,10 +40,6 @@ impl CachedName {
 /// A name after its hash, which is its place in the listing.
 pub(super) type NameKey = (NameHash, Name);
 
-pub(super) fn name_key(dir: InodeId, name: &Name) -> NameKey {
-    (name.hash_in(dir), name.clone())
-}
-
 #[derive(Debug, Default)]
 pub(super) struct KnownNames {
     entries: BTreeMap<NameKey, CachedName>,

@@ -6,7 +6,7 @@ use eggs_proto::{Attributes, FileTime, InodeId, Name, NameHash, Time};
 
 use super::{
     CachedDirectory, CachedFile, CachedName, DirectoryCache, FileOrigin, KnownNames, NameState,
-    QueryStamp, RemovedDirectory, name_key,
+    QueryStamp, RemovedDirectory,
 };
 
 /// What a change has done to the attributes of its directory, apart from the number of names.
@@ -220,7 +220,7 @@ impl DirectoryCache {
                     directory.changing.remove(name);
                 }
             }
-            let key = name_key(dir, name);
+            let key = directory.name_key(dir, name);
             let before = directory.names.state_of(&key);
             self.names -= directory.names.weight();
             directory.names.insert(key, CachedName::new(stands, ended));

@@ -9,7 +9,7 @@ use std::time::Duration;
 use eggs_proto::InodeId;
 use eggs_proto::shard::{Lease, LeasedName};
 
-use super::{CachedDirectory, NameState, REFUSED, name_key};
+use super::{CachedDirectory, NameState, REFUSED};
 
 /// Two writers would recall each other's leases all the time. So after a change of its own, the
 /// mount answers so many uses of the directory with plain queries.
@@ -66,7 +66,8 @@ impl CachedDirectory {
     pub(super) fn learn_subdirectories(&mut self, dir: InodeId, names: &[LeasedName], asked: u64) {
         for leased in names {
             let stands = NameState::Inode(leased.inode, leased.created);
-            self.names.learn(name_key(dir, &leased.name), stands, asked);
+            self.names
+                .learn(self.name_key(dir, &leased.name), stands, asked);
         }
     }
 }
