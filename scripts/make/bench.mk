@@ -46,6 +46,10 @@ bench-jobs-delayed: job-programs ## the jobs of training with a round trip of 2 
 bench-jobs-hung: job-programs ## the jobs of training while one server of disks hangs
 	$(RUN_JOBS) --only training,accelerators --rounds 1 --hung-disk $(JOBS)
 
+bench-jobs-cached: override PEERS = local
+bench-jobs-cached: $(MEASURED_TARGET) $(JOB_PACKAGES) ## epochs through a cache, beside the local disk that has the cache
+	CACHED=1 $(RUN_JOBS) --only "training: write,training: epoch,training: later" $(JOBS)
+
 bench-repair: bench-programs ## one of 16 disks, rebuilt by 1, 2 and 4 collectors
 	$(BENCH) repair
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # `make bench WHAT=jobs`: run.sh PACKAGES [OPTION...], inside scripts/with-cluster.sh, whose namespaces take all processes with them.
-# PACKAGES is a folder with numpy. $PEERS has `moosefs`, `ceph`, or both. With $DELAYED, the mounts are 2 ms away from their servers.
+# PACKAGES is a folder with numpy. $PEERS has any of `moosefs`, `ceph` and `local`.
+# With $DELAYED, the mounts are 2 ms away from their servers. With $CACHED, that of EggsFS has a cache on the local disk.
 set -euo pipefail
 packages=$1
 shift
@@ -59,13 +60,15 @@ start_ceph() {
     "${client[@]}" ceph-fuse "$dir/mnt" && timeout 120 dd if=/dev/zero of="$dir/mnt/ready" count=1 conv=fsync
 }
 
+start_local() { mkdir -p "$WORK/local/mnt"; }
+
 mounts=()
 for peer in $PEERS; do
     "start_$peer" >"$WORK/$peer.log" 2>&1 || { cat "$WORK/$peer.log" >&2 && exit 1; }
     mounts+=("${peer/moosefs/mfs}=$WORK/$peer/mnt")
 done
 mkdir "$WORK/counted"
-"${client[@]}" eggsfuse --mount "$WORK/counted" --http 127.0.0.1:9100 2>"$WORK/counted.log" &
+"${client[@]}" eggsfuse --mount "$WORK/counted" --http 127.0.0.1:9100 ${CACHED:+--cache "$WORK/cache"} 2>"$WORK/counted.log" &
 "${client[@]}" timeout 60 sh -c "until mountpoint -q '$WORK/counted'; do sleep 0.1; done"
 export EGGS_COUNTERS='127.0.0.1:5000 127.0.0.1:9100'
 "${client[@]}" python3 -B "$(dirname "$0")/jobs.py" --packages "$packages" "$@" "eggs=$WORK/counted" "${mounts[@]}"

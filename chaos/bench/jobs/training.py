@@ -179,6 +179,7 @@ TRAINING_JOBS = [
     ("training: ls -l, cold", list_samples),
     ("training: epoch, cold", read_epoch),
     ("training: epoch, again", read_epoch),
+    ("training: later epoch, cold", read_epoch),
     ("training: save from 16 ranks", save_ranks),
     ("training: load by 16 ranks, cold", load_ranks),
     ("training: stream beside paused readers, cold", stream_beside_pauses),

@@ -1,4 +1,4 @@
-//! Ports for clusters that run side by side. The tests of `client/object-store` include this file.
+//! Ports for clusters that run side by side. The tests of other crates include this file.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 

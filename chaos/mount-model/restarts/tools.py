@@ -77,6 +77,8 @@ class SupervisedMount:
         try:
             for number in numbers:
                 os.kill(number, signal.SIGSTOP)
+            # One thread receives the signal. Until it runs, the others go on answering.
+            until('the servers have stopped', lambda: all(map(is_stopped, numbers)))
             yield
         finally:
             for number in numbers:
@@ -117,6 +119,10 @@ def is_blocked(thread):
     except OSError:
         return False
     return any(word in place for word in ('request_wait', 'fuse', 'folio', 'page'))
+
+
+def is_stopped(process):
+    return '\nState:\tT' in Path(f'/proc/{process}/status').read_text()
 
 
 def operate(*words):

@@ -306,22 +306,31 @@ fn clusters_of_any_size_take_files_without_a_policy() -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn the_smallest_host_limits_the_space_and_is_named_when_it_is_full() -> Result<()> {
-    const FILE_BYTES: u64 = 2 << 20;
+/// Three hosts with so many disks each, and with these MiB of space. `None` without root.
+fn three_small_hosts(disks: u32, [a, b, c]: [u32; 3]) -> Result<Option<TestCluster>> {
     if !rustix::process::geteuid().is_root() {
         eprintln!("skipped: mounting a small disk needs root");
-        return Ok(());
+        return Ok(None);
     }
     let cluster = TestCluster::start(ClusterOptions {
         args: &[
             "--meta-replicas=1",
             "--failure-domains=3",
+            &format!("--hdd-per-domain={disks}"),
             "--flash-per-domain=0",
         ],
-        small_disks: &[("blocks0", 1024), ("blocks1", 1024), ("blocks2", 160)],
+        small_disks: &[("blocks0", a), ("blocks1", b), ("blocks2", c)],
         ..ClusterOptions::default()
-    })?;
+    });
+    cluster.map(Some)
+}
+
+#[test]
+fn the_smallest_host_limits_the_space_and_is_named_when_it_is_full() -> Result<()> {
+    const FILE_BYTES: u64 = 2 << 20;
+    let Some(cluster) = three_small_hosts(1, [1024, 1024, 160])? else {
+        return Ok(());
+    };
     let wait_for_df = |expected: std::ops::Range<u64>| {
         eventually(BOUND, || {
             let space = rustix::fs::statvfs(cluster.mount())?;
@@ -357,21 +366,10 @@ fn the_smallest_host_limits_the_space_and_is_named_when_it_is_full() -> Result<(
 #[test]
 fn files_that_have_filled_a_cluster_during_an_outage_get_their_full_form() -> Result<()> {
     const FILE_BYTES: usize = 8 << 20;
-    if !rustix::process::geteuid().is_root() {
-        eprintln!("skipped: mounting a small disk needs root");
-        return Ok(());
-    }
     // A fifth disk on each host gives the cluster room for repair, which writers leave free.
-    let cluster = TestCluster::start(ClusterOptions {
-        args: &[
-            "--meta-replicas=1",
-            "--failure-domains=3",
-            "--hdd-per-domain=5",
-            "--flash-per-domain=0",
-        ],
-        small_disks: &[("blocks0", 1024), ("blocks1", 1024), ("blocks2", 1024)],
-        ..ClusterOptions::default()
-    })?;
+    let Some(cluster) = three_small_hosts(5, [1024; 3])? else {
+        return Ok(());
+    };
     cluster.eggsrun(&["kill", "blocks0"])?.ok()?;
     let (data, mut paths) = (content(FILE_BYTES), Vec::new());
     let refusal = loop {

@@ -165,8 +165,10 @@ impl SnapshotBench {
     fn rot_first_block(&self, file: &str) -> Result<()> {
         let (content, mut blocks) = (content_of(file), self.cluster.blocks()?);
         blocks.retain(|block| block.begins_with_part_of(&content[..4096]));
-        ensure!(!blocks.is_empty(), "no disk has the beginning of {file}");
-        blocks.iter().try_for_each(|block| block.rot())
+        // The collector may erase the garbage at any moment.
+        let rotten = blocks.iter().filter(|block| block.rot().is_ok()).count();
+        ensure!(rotten > 0, "no disk has the beginning of {file}");
+        Ok(())
     }
 }
 
@@ -232,9 +234,11 @@ fn lose_content(bench: &SnapshotBench) -> Result<()> {
     for words in ["/tree/.snapshots (held by a snapshot)", "snapshot delete"] {
         ensure!(listed.contains(words), "{listed}");
     }
-    let status = bench.cluster.cli(&["status"])?.stdout;
-    ensure!(status.contains("FILES_UNREADABLE"), "{status}");
-    Ok(())
+    eventually(BOUND, || {
+        let status = bench.cluster.cli(&["status"])?.stdout;
+        ensure!(status.contains("FILES_UNREADABLE"), "{status}");
+        Ok(())
+    })
 }
 
 #[test]

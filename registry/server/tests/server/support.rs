@@ -2,9 +2,11 @@
 
 pub mod cluster;
 pub mod http;
+#[path = "../../../../chaos/harness/src/ports.rs"]
+mod ports;
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use eggs_cluster::ClusterClient;
@@ -18,10 +20,9 @@ use tokio_util::sync::CancellationToken;
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const CALL: Duration = Duration::from_secs(10);
 
-/// An address that was free a moment ago.
+/// An address that no other test takes, even while its replica is stopped.
 pub fn free_address() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap()
+    (Ipv4Addr::LOCALHOST, ports::claim_ports()).into()
 }
 
 /// Registry replicas of one group.

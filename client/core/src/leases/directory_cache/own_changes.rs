@@ -5,9 +5,10 @@ use std::time::Duration;
 use eggs_proto::{Attributes, FileTime, InodeId, Name, NameHash, Time};
 
 use super::{
-    CachedDirectory, CachedFile, CachedName, DirectoryCache, FileOrigin, KnownNames, NameState,
+    CachedDirectory, CachedFile, CachedName, DirectoryCache, KnownNames, NameState,
     QueryStamp, RemovedDirectory,
 };
+use crate::leases::file_cache::FileOrigin;
 
 /// What a change has done to the attributes of its directory, apart from the number of names.
 #[derive(Clone, Copy, Debug)]

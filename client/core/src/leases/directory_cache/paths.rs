@@ -9,7 +9,8 @@ use std::time::Duration;
 use eggs_proto::InodeId;
 use eggs_proto::shard::{Lease, LeasedName};
 
-use super::{CachedDirectory, NameState, REFUSED};
+use super::requests::REFUSED;
+use super::{CachedDirectory, NameState};
 
 /// Two writers would recall each other's leases all the time. So after a change of its own, the
 /// mount answers so many uses of the directory with plain queries.
