@@ -7,6 +7,7 @@ A page has a table between the lines `<!-- figures: NAME -->` and `<!-- end -->`
 import argparse
 import json
 import re
+import statistics
 import subprocess
 import sys
 from functools import cached_property
@@ -243,10 +244,19 @@ def run_and_show(command):
     return rows
 
 
+def take_medians(runs):
+    """Joins the results of `run_and_show` for the same figures."""
+    if len(runs) == 1:
+        return runs[0]
+    header, *figures = zip(*runs, strict=True)
+    return [header[0], *([rows[0][0], f"{statistics.median(float(row[1]) for row in rows):.3f}", rows[0][2]] for rows in figures)]
+
+
 def record_run(args):
     command = " ".join(Path(word).name if word.startswith("/") else word for word in args.command)
     facts = {"command": command, "commit": name_commit(), "build": args.build, "processor": name_processor(), "date": name_date()}
-    lines = [*(f"# {name}\t{fact}" for name, fact in facts.items()), *map("\t".join, run_and_show(args.command))]
+    rows = take_medians([run_and_show(args.command) for _ in range(args.rounds)])
+    lines = [*(f"# {name}\t{fact}" for name, fact in facts.items()), *map("\t".join, rows)]
     path = (args.unpublished or RESULTS) / f"{args.target}-{args.build}.tsv"
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text("\n".join(lines) + "\n")
@@ -262,6 +272,7 @@ def main():
     verbs.add_parser("check", help="fail if a table differs from the results").set_defaults(act=check_pages)
     record = verbs.add_parser("record", help="run a benchmark, save its results, and write the tables")
     record.add_argument("--unpublished", type=Path, metavar="DIR", help="save the results there, and leave the tables")
+    record.add_argument("--rounds", type=int, default=1, help="run it so many times, and save the medians")
     record.add_argument("target", help="the make target that runs it")
     record.add_argument("build", choices=["dist", "quick"])
     record.add_argument("command", nargs="+", help="prints figures as `eggsbench --json` does, or a table in Markdown")

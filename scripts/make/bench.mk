@@ -2,7 +2,8 @@
 
 # Only a run with the usual options replaces the published figures.
 PUBLISH = $(if $(filter-out MEASURED=% WHAT=%,$(MAKEOVERRIDES))$(ARGS),--unpublished $(CARGO_TARGET_DIR)/results)
-RECORD = scripts/figures.py record $(PUBLISH) $(@:bench-sim-%=sim-%) $(MEASURED) --
+ROUNDS ?= 1
+RECORD = scripts/figures.py record --rounds $(ROUNDS) $(PUBLISH) $(@:bench-sim-%=sim-%) $(MEASURED) --
 BENCH = $(RECORD) $(MEASURED_BIN)/eggsbench --json $(ARGS)
 BUILD_MEASURED = $(if $(filter dist,$(MEASURED)),$(BUILD_DIST),cargo build $(QUICK))
 
@@ -36,17 +37,21 @@ RUN_JOBS = PEERS="$(PEERS)" PATH="$(MEASURED_BIN):$$PATH" $(RECORD) scripts/with
 job-programs: $(MEASURED_TARGET) $(JOB_PACKAGES)
 	@for peer in $(PEERS); do scripts/deps.sh $$peer || exit; done
 
-bench-jobs: job-programs ## whole jobs on the mount, beside CephFS and MooseFS; needs root and 30 GB; PEERS=moosefs or JOBS="--only tar,find" for less
+# Each round starts all systems anew, because they keep deleted files for a while.
+bench-jobs: ROUNDS = 3
+bench-jobs: job-programs ## whole jobs on the mount, beside CephFS and MooseFS; needs root and 45 GB; PEERS=moosefs, ROUNDS=1 or JOBS="--only tar,find" for less
 	$(RUN_JOBS) $(JOBS)
 
+bench-jobs-delayed bench-jobs-hung: PEERS = moosefs
 bench-jobs-delayed: job-programs ## the jobs of training with a round trip of 2 ms
 	@scripts/deps.sh cluster-test
-	DELAYED=1 $(RUN_JOBS) --only training,accelerators --rounds 1 $(JOBS)
+	DELAYED=1 $(RUN_JOBS) --only training,accelerators $(JOBS)
 
 bench-jobs-hung: job-programs ## the jobs of training while one server of disks hangs
-	$(RUN_JOBS) --only training,accelerators --rounds 1 --hung-disk $(JOBS)
+	$(RUN_JOBS) --only training,accelerators --hung-disk $(JOBS)
 
 bench-jobs-cached: override PEERS = local
+bench-jobs-cached: ROUNDS = 3
 bench-jobs-cached: $(MEASURED_TARGET) $(JOB_PACKAGES) ## epochs through a cache, beside the local disk that has the cache
 	CACHED=1 $(RUN_JOBS) --only "training: write,training: epoch,training: later" $(JOBS)
 

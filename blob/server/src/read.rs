@@ -18,62 +18,19 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::BlockServer;
 use crate::disk_threads::WorkKind;
+use crate::disks::ServedDisk;
 use crate::memory::with_reservation;
 use crate::memory_budget::MemoryReservation;
 use crate::service::BlockResponse;
 
-/// Most pages that the network thread reads from the page cache. Copying them takes less time than
+/// Most pages of a block that the network thread reads from the page cache. Copying them takes less time than
 /// waking another thread.
 const AT_ONCE_MAX: u32 = 16;
 /// How long the checksum of a block is remembered. Blocks never change.
 const CHECKSUM_KEPT: Duration = Duration::from_secs(60);
 
-/// A range of pages of one block.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct PageRequest {
-    pub disk_id: DiskId,
-    pub block: BlockId,
-    pub page: u32,
-    pub pages: u32,
-}
-
 impl BlockServer {
-    pub(crate) async fn read_block(
-        &self,
-        peer: &Peer,
-        wanted: PageRequest,
-        deadline: Instant,
-    ) -> Result<BlockResponse, BlockRefusal> {
-        let PageRequest {
-            disk_id,
-            block,
-            page,
-            pages,
-        } = wanted;
-        let work = WorkKind::Read.for_role(peer.role);
-        let reservation = self
-            .reserve_memory(peer, work, disk_id, pages, deadline)
-            .await?;
-        let answer = match self.read_cached(wanted)? {
-            Some(read) => pages_response(read, reservation),
-            None => {
-                let pipes = self.pipes.clone();
-                let run = move |disk: &Disk| {
-                    Ok(match disk.pin_pages(block, page, pages, &pipes)? {
-                        Some(pinned) => piped_response(pinned, reservation),
-                        None => pages_response(disk.read(block, page, pages)?, reservation),
-                    })
-                };
-                let served = self.disks.get(disk_id).ok_or(BlockRefusal::WrongDisk)?;
-                served.run_job(work, deadline, run).await?
-            }
-        };
-        let bytes = u64::from(pages) * PAGE_BYTES as u64;
-        self.metrics.read.inc_by(bytes);
-        Ok(answer)
-    }
-
-    /// Reads pages of several blocks in one job of their disk, and copies them into one reply.
+    /// Reads pages of one or more blocks, in one job of their disk.
     pub(crate) async fn read_blocks(
         &self,
         peer: &Peer,
@@ -95,33 +52,22 @@ impl BlockServer {
         let reservation = self
             .reserve_memory(peer, work, disk_id, pages, deadline)
             .await?;
-        let mut read = Vec::with_capacity(ranges.len());
-        for BlockRange {
-            block, page, pages, ..
-        } in ranges.iter().copied()
-        {
-            let wanted = PageRequest {
-                disk_id,
-                block,
-                page,
-                pages,
-            };
-            let Some(cached) = self.read_cached(wanted)? else {
-                break;
-            };
-            read.push(cached);
-        }
-        let answer = if read.len() == ranges.len() {
-            pages_response(join_pages(read), reservation)
-        } else {
-            let run = move |disk: &Disk| {
-                for range in &ranges[read.len()..] {
-                    read.push(disk.read(range.block, range.page, range.pages)?);
-                }
-                Ok(pages_response(join_pages(read), reservation))
-            };
-            let served = self.disks.get(disk_id).ok_or(BlockRefusal::WrongDisk)?;
-            served.run_job(work, deadline, run).await?
+        let served = self.disks.get(disk_id).ok_or(BlockRefusal::WrongDisk)?;
+        let answer = match read_cached(served, &ranges)? {
+            Some(read) => pages_response(read, reservation),
+            None => {
+                let pipes = self.pipes.clone();
+                let run = move |disk: &Disk| {
+                    if let [only] = ranges[..]
+                        && let Some(pinned) =
+                            disk.pin_pages(only.block, only.page, only.pages, &pipes)?
+                    {
+                        return Ok(piped_response(pinned, reservation));
+                    }
+                    Ok(pages_response(disk.read_ranges(&ranges)?, reservation))
+                };
+                served.run_job(work, deadline, run).await?
+            }
         };
         let bytes = u64::from(pages) * PAGE_BYTES as u64;
         self.metrics.read.inc_by(bytes);
@@ -130,7 +76,7 @@ impl BlockServer {
 
     /// Checks the checksum by which a restricted client proves its right to a block. Only clients
     /// that may read the file have seen it (ADR 57).
-    pub(crate) async fn check_known(
+    async fn check_known(
         &self,
         peer: &Peer,
         disk_id: DiskId,
@@ -157,23 +103,6 @@ impl BlockServer {
         let identity = peer.identity.as_ref();
         let name = identity.map_or("none", |identity| identity.name.as_str());
         Err(BlockRefusal::Denied(name.to_owned()))
-    }
-
-    /// Reads pages that are in the page cache. Never accesses the disk.
-    fn read_cached(&self, wanted: PageRequest) -> Result<Option<BlockPages>, BlockRefusal> {
-        if wanted.pages > AT_ONCE_MAX {
-            return Ok(None);
-        }
-        let served = self.disks.get(wanted.disk_id);
-        let served = served.ok_or(BlockRefusal::WrongDisk)?;
-        let started = Instant::now();
-        let read = served
-            .disk
-            .read_cached(wanted.block, wanted.page, wanted.pages)?;
-        if read.is_some() {
-            served.record_latency(WorkKind::Read, started.elapsed());
-        }
-        Ok(read)
     }
 
     /// Waits for memory for the pages.
@@ -215,12 +144,20 @@ impl BlockServer {
     }
 }
 
-fn join_pages(parts: Vec<BlockPages>) -> BlockPages {
-    let bytes = Vec::from_iter(parts.iter().map(|part| &part.bytes[..])).concat();
-    BlockPages {
-        bytes: bytes.into(),
-        checksums: parts.into_iter().flat_map(|it| it.checksums).collect(),
+/// Reads pages that are in the page cache. Never waits for the disk.
+fn read_cached(
+    served: &ServedDisk,
+    ranges: &[BlockRange],
+) -> Result<Option<BlockPages>, BlockRefusal> {
+    if ranges.iter().any(|it| it.pages > AT_ONCE_MAX) {
+        return Ok(None);
     }
+    let started = Instant::now();
+    let read = served.disk.read_cached(ranges)?;
+    if read.is_some() {
+        served.record_latency(WorkKind::Read, started.elapsed());
+    }
+    Ok(read)
 }
 
 fn pages_response(read: BlockPages, reservation: MemoryReservation) -> BlockResponse {

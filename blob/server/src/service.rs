@@ -8,7 +8,7 @@ use eggs_authorize::AuditLog;
 use eggs_authorize::access::needs;
 use eggs_block_store::{BlockList, Disk, EraseOrder, PipePool, WriteOrder};
 use eggs_cluster::ExpiringMap;
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
+use eggs_proto::block::{BlockRange, BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{
@@ -24,7 +24,6 @@ use crate::disk_threads::{Overloaded, WorkKind};
 use crate::identity_reads::IdentityReads;
 use crate::memory_budget::MemoryBudget;
 use crate::metrics::refusal_label;
-use crate::read::PageRequest;
 use crate::{BlockMetrics, ServedDisks, reports, search};
 
 /// Most bytes of repair that wait for a disk, or else one larger block. The rest of the memory for
@@ -183,18 +182,16 @@ impl BlockServer {
                 pages,
                 checksum,
             } => {
-                let wanted = PageRequest {
-                    disk_id,
+                let ranges = vec![BlockRange {
                     block,
                     page,
                     pages,
-                };
-                self.check_known(peer, disk_id, block, checksum, deadline)
-                    .await?;
-                return self.read_block(peer, wanted, deadline).await;
+                    checksum,
+                }];
+                return self.read_blocks(peer, disk_id, ranges, deadline).await;
             }
             BlockRequest::ReadMany { disk_id, ranges } => {
-                return Box::pin(self.read_blocks(peer, disk_id, ranges, deadline)).await;
+                return self.read_blocks(peer, disk_id, ranges, deadline).await;
             }
             BlockRequest::Erase {
                 facts,

@@ -43,7 +43,7 @@ impl Disk {
         pipes: &PipePool,
     ) -> Result<Option<PinnedPages>, StoreError> {
         let opened = self.open_block(block)?;
-        let page_range = opened.page_range(page, pages)?;
+        let page_range = PageRange::within((opened.size, opened.packed), page, pages)?;
         let Some(taken) = pipes.take_pipes(page_range.bytes) else {
             return Ok(None);
         };

@@ -9,10 +9,8 @@ import json
 import mmap
 import os
 import random
-import shutil
 import signal
 import sqlite3
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -39,7 +37,7 @@ def run(command, **environment):
 
 
 class Jobs:
-    """The jobs of one round in the folder `top`. Later ones use the files of earlier ones."""
+    """The jobs of one mount in the folder `top`. Later ones use the files of earlier ones."""
 
     def __init__(self, top, archive, files):
         self.top, self.site, self.archive, self.files = top, top / "site", archive, files
@@ -198,26 +196,28 @@ def hung_disk(prefix):
         os.kill(server, signal.SIGCONT)
 
 
-def measure_rounds(mounts, packages, rounds, only, hangs):
-    """Returns the medians of seconds, CPU seconds and flushes, by job and mount."""
-    runs = defaultdict(lambda: defaultdict(list))
+def measure_jobs(mounts, packages, only, hangs):
+    """Returns seconds, CPU seconds and flushes, by job and mount. The files stay, so that no system is busy deleting them."""
+    results = defaultdict(dict)
     files = sum(path.is_file() for path in packages.rglob("*"))
     with tempfile.NamedTemporaryFile(suffix=".tar") as archive:
         run(f"tar cf {archive.name} -C {packages} .")
-        for prefix, mount in mounts * rounds:
+        for prefix, mount in mounts:
             jobs = Jobs(Path(tempfile.mkdtemp(dir=mount)), archive.name, files)
             for name, job in (pair for pair in JOBS if pair[0].startswith(only)):
                 if name.endswith("cold"):
                     os.sync()
                     Path("/proc/sys/vm/drop_caches").write_text("3")
                 with hung_disk(prefix) if hangs and name.endswith(("cold", "again")) else nullcontext():
-                    runs[name][prefix].append(measure_job(prefix, jobs, name, job))
-                print(f"{prefix}: {name}: {runs[name][prefix][-1][0]:.2f} s", file=sys.stderr)
-            shutil.rmtree(jobs.top)
-    return {
-        name: {prefix: [statistics.median(column) for column in zip(*rows)] for prefix, rows in by_mount.items()}
-        for name, by_mount in runs.items()
-    }
+                    results[name][prefix] = measure_job(prefix, jobs, name, job)
+                print(f"{prefix}: {name}: {results[name][prefix][0]:.2f} s", file=sys.stderr)
+    return results
+
+
+def measure_idle(prefixes):
+    time.sleep(IDLE_SECONDS)  # for the work that the jobs have left
+    with ThreadPoolExecutor(len(prefixes)) as pool:
+        return dict(zip(prefixes, pool.map(lambda prefix: measure(prefix, lambda: time.sleep(IDLE_SECONDS)), prefixes)))
 
 
 def print_table(results, prefixes):
@@ -246,17 +246,15 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("mounts", nargs="+", type=lambda text: text.split("=", 1), metavar="PREFIX=PATH")
     parser.add_argument("--packages", type=Path, required=True, help="a folder into which pip has installed numpy")
-    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--only", type=lambda text: tuple(text.split(",")), default="", help="jobs whose names begin so")
     parser.add_argument("--hung-disk", action="store_true", help="one server of disks hangs during each job that reads")
     parser.add_argument("--json", action="store_true")
     args = parser.parse_args()
     if args.hung_disk:
         os.environ.pop("EGGS_COUNTERS", None)  # the server that hangs has no metrics either
-    results = measure_rounds(args.mounts, args.packages, args.rounds, args.only, args.hung_disk)
+    results = measure_jobs(args.mounts, args.packages, args.only, args.hung_disk)
     if "idle".startswith(args.only):
-        time.sleep(IDLE_SECONDS)  # for the work that the jobs have left
-        results["idle"] = {prefix: measure(prefix, lambda: time.sleep(IDLE_SECONDS)) for prefix, _ in args.mounts}
+        results["idle"] = measure_idle([prefix for prefix, _ in args.mounts])
     if args.json:
         print(json.dumps(list(list_figures(results))))
     else:

@@ -109,6 +109,15 @@ pub fn write(disk: &Disk, block: BlockId, bytes: &[u8]) -> WriteOrder {
     order
 }
 
+pub const fn range(block: BlockId, page: u32, pages: u32) -> BlockRange {
+    BlockRange {
+        block,
+        page,
+        pages,
+        checksum: None,
+    }
+}
+
 pub fn refusal<T: std::fmt::Debug>(result: Result<T, StoreError>) -> BlockRefusal {
     match result.unwrap_err() {
         StoreError::Refused(refusal) => refusal,

@@ -9,8 +9,8 @@ use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockId, PAGE_BYTES};
 
 use crate::common::{
-    Aligned, DIRECT, LAYOUTS, NOW, content, files_below, may_erase, may_write, open_as, refusal,
-    volume, write,
+    Aligned, DIRECT, LAYOUTS, NOW, content, files_below, may_erase, may_write, open_as, range,
+    refusal, volume, write,
 };
 
 const PAGES: usize = 16;
@@ -66,7 +66,11 @@ fn read_error_affects_only_the_unreadable_block() {
         PAGES as u32,
         &PipePool::default()
     )));
-    assert!(disk.read_cached(block, GOOD_PAGES, 1).unwrap().is_none());
+    assert!(
+        disk.read_cached(&[range(block, GOOD_PAGES, 1)])
+            .unwrap()
+            .is_none()
+    );
     assert_eq!(refusal(disk.check_block(block)), BlockRefusal::Unreadable);
     let read = disk.read(blocks[good], 0, PAGES as u32).unwrap();
     assert_eq!(read.bytes, bytes[good][..]);

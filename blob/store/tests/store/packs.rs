@@ -12,7 +12,8 @@ use expect_test::expect;
 use proptest::prelude::*;
 
 use crate::common::{
-    Fixture, NOW, OPTIONS, content, find_content, fixture, may_erase, may_write, refusal, write,
+    Fixture, NOW, OPTIONS, content, find_content, fixture, may_erase, may_write, range, refusal,
+    write,
 };
 
 const TABLE_BYTES: u64 = 64 << 10;
@@ -54,7 +55,7 @@ fn assert_readable(disk: &Disk, block: BlockId, bytes: &[u8]) {
     let sums: Vec<Checksum> = Checksum::of_pages(block, first, tail).collect();
     let read = disk.read(block, first, pages).unwrap();
     assert!(read.bytes == tail && read.checksums == sums);
-    if let Some(cached) = disk.read_cached(block, first, pages).unwrap() {
+    if let Some(cached) = disk.read_cached(&[range(block, first, pages)]).unwrap() {
         assert!(cached == read);
     }
     let pinned = disk.pin_pages(block, first, pages, &PipePool::default());
@@ -263,4 +264,42 @@ fn each_block_of_a_request_is_stored_or_refused_by_itself() {
     for (order, bytes) in &blocks[2..] {
         assert_readable(&f.disk, order.facts.block, bytes);
     }
+}
+
+/// Neighbours in a pack are read with one call, and all other ranges one by one.
+#[test]
+fn ranges_of_several_blocks_read_as_each_does_alone() {
+    let f = packing();
+    // The last block is too large for a pack.
+    for (number, pages) in [(1, 7), (2, 7), (3, 6), (4, 3), (5, 20)] {
+        write(&f.disk, block(number), &content(pages, number as u8));
+    }
+    let wanted: [&[(u64, u32, u32)]; 4] = [
+        &[(1, 0, 7), (2, 0, 7), (3, 0, 6), (4, 0, 3)],
+        &[(1, 5, 2), (2, 0, 7), (3, 0, 1), (4, 0, 3)],
+        &[(2, 0, 7), (1, 0, 7), (3, 1, 5), (4, 0, 3)],
+        &[(4, 0, 3), (5, 2, 9), (1, 0, 3), (1, 3, 4)],
+    ];
+    for ranges in wanted {
+        let ranges = Vec::from_iter(ranges.iter().map(|it| range(block(it.0), it.1, it.2)));
+        let (mut bytes, mut checksums) = (Vec::new(), Vec::new());
+        for it in &ranges {
+            let alone = f.disk.read(it.block, it.page, it.pages).unwrap();
+            bytes.extend_from_slice(&alone.bytes);
+            checksums.extend(alone.checksums);
+        }
+        let together = f.disk.read_ranges(&ranges).unwrap();
+        assert!(together.bytes == bytes && together.checksums == checksums);
+        let cached = f.disk.read_cached(&ranges).unwrap();
+        assert!(cached.is_none_or(|it| it == together));
+    }
+    let with_second = |second| f.disk.read_ranges(&[range(block(1), 0, 7), second]);
+    assert_eq!(
+        refusal(with_second(range(block(2), 0, 8))),
+        BlockRefusal::BadRange
+    );
+    assert_eq!(
+        refusal(with_second(range(block(9), 0, 1))),
+        BlockRefusal::NotFound
+    );
 }

@@ -9,7 +9,7 @@ use eggs_block_store::{BlockPages, PinnedPages, PipePool};
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockId, PAGE_BYTES};
 
-use crate::common::{content, fixture, may_erase, refusal, write};
+use crate::common::{content, fixture, may_erase, range, refusal, write};
 
 const BLOCK: BlockId = BlockId(0x1_02);
 const PAGES: u32 = 700;
@@ -48,7 +48,7 @@ fn all_read_paths_return_the_same_bytes() {
         let from = page as usize * PAGE_BYTES;
         assert!(read.bytes == bytes[from..from + pages as usize * PAGE_BYTES]);
         assert_eq!(read.checksums.len(), pages as usize);
-        let at_once = f.disk.read_cached(BLOCK, page, pages).unwrap();
+        let at_once = f.disk.read_cached(&[range(BLOCK, page, pages)]).unwrap();
         assert!(at_once.is_none_or(|at_once| at_once == read));
         let pinned = f
             .disk
@@ -60,7 +60,10 @@ fn all_read_paths_return_the_same_bytes() {
     for (page, pages) in [(PAGES, 1), (0, PAGES + 1), (0, 0), (u32::MAX, u32::MAX)] {
         let bad = BlockRefusal::BadRange;
         assert_eq!(refusal(f.disk.read(BLOCK, page, pages)), bad);
-        assert_eq!(refusal(f.disk.read_cached(BLOCK, page, pages)), bad);
+        assert_eq!(
+            refusal(f.disk.read_cached(&[range(BLOCK, page, pages)])),
+            bad
+        );
         assert_eq!(refusal(f.disk.pin_pages(BLOCK, page, pages, &pipes)), bad);
     }
 }
@@ -94,7 +97,7 @@ fn an_erased_block_is_not_kept_open() {
     assert!(!is_open(), "its space does not come back");
     let gone = BlockRefusal::NotFound;
     assert_eq!(refusal(f.disk.read(BLOCK, 0, 4)), gone);
-    assert!(f.disk.read_cached(BLOCK, 0, 4).unwrap().is_none());
+    assert!(f.disk.read_cached(&[range(BLOCK, 0, 4)]).unwrap().is_none());
 }
 
 #[test]
@@ -108,5 +111,5 @@ fn open_file_counts_as_damaged_after_truncation() {
     let damaged = BlockRefusal::Damaged;
     assert_eq!(refusal(f.disk.read(BLOCK, 5, 6)), damaged);
     assert_eq!(refusal(f.disk.pin_pages(BLOCK, 5, 600, &pipes)), damaged);
-    assert!(f.disk.read_cached(BLOCK, 5, 6).unwrap().is_none());
+    assert!(f.disk.read_cached(&[range(BLOCK, 5, 6)]).unwrap().is_none());
 }

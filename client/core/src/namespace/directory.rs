@@ -30,7 +30,7 @@ impl Client {
         attributes: NewAttributes,
     ) -> Result<InodeId, ClientError> {
         let name = name.clone();
-        let shard = self.inner.placement.has_room(dir).then_some(dir.shard());
+        let shard = self.inner.placement.choose_shard(dir);
         self.make_directory_on(shard, EntryName { dir, name }, attributes)
             .await
     }
@@ -89,7 +89,7 @@ impl Client {
         &self,
         parent: InodeId,
     ) -> Result<Option<NewTransient>, ClientError> {
-        if !self.inner.placement.has_room(parent) {
+        if self.inner.placement.choose_shard(parent) != Some(parent.shard()) {
             return Ok(None);
         }
         let (file, cookie) = self.reserved_file(parent.shard(), parent).await?;

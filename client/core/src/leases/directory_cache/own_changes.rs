@@ -5,8 +5,8 @@ use std::time::Duration;
 use eggs_proto::{Attributes, FileTime, InodeId, Name, NameHash, Time};
 
 use super::{
-    CachedDirectory, CachedFile, CachedName, DirectoryCache, KnownNames, NameState,
-    QueryStamp, RemovedDirectory,
+    CachedDirectory, CachedFile, CachedName, DirectoryCache, KnownNames, NameState, QueryStamp,
+    RemovedDirectory,
 };
 use crate::leases::file_cache::FileOrigin;
 
