@@ -88,7 +88,7 @@ def tabulate_links(page):
 
 
 def list_systems(run):
-    return [name for name, key in SYSTEMS.items() if f"{MAIN_JOBS[0]}: {key}: time" in run.figures]
+    return [name for name, key in SYSTEMS.items() if any(what.endswith(f": {key}: time") for what in run.figures)]
 
 
 def collect_main_times(run):
@@ -111,6 +111,26 @@ def tabulate_jobs(page):
     return format_table(["job", "our time ÷ MooseFS's", "target", *map(", ".join, columns)], rows) + run.cite(page)
 
 
+def tabulate_training(page, target, wanted):
+    """Compares EggsFS with the fastest other system of a run."""
+    run, rows = SavedRun(target), []
+    for job, goal in wanted.items():
+        own, *others = times = [run[f"training: {job}: {SYSTEMS[name]}: time"] for name in list_systems(run)]
+        rows.append([job, *(format_figure(it, "s") for it in times), *compare_with_target(own / min(others), goal)])
+    columns = ["job", *list_systems(run), "our time ÷ the best other", "target"][: None if any(wanted.values()) else -1]
+    return format_table(columns, [row[: len(columns)] for row in rows]) + run.cite(page)
+
+
+def tabulate_accelerators(page):
+    runs = {"loopback": SavedRun("bench-jobs"), "2 ms": SavedRun("bench-jobs-delayed"), "a hung disk": SavedRun("bench-jobs-hung")}
+    rows = (
+        [f"{name}, {case}", *(f"{run[f'accelerators: {workload}, cold: {SYSTEMS[name]}: busy']:.0f} %" for workload in WORKLOADS)]
+        for case, run in runs.items()
+        for name in list_systems(run)
+    )
+    return format_table(["system and case", *WORKLOADS], rows) + "".join(run.cite(page) for run in runs.values())
+
+
 def tabulate_counts(page):
     run, counts = SavedRun("bench-jobs"), ["entries", "queries", "block requests", "FUSE requests"]
     rows = ([job, *(f"{run[f'{job}: eggs: {count}']:,.0f}" for count in counts)] for job in JOBS)
@@ -123,8 +143,8 @@ def tabulate_ci(page, what, unit):
     return format_table([what, unit], rows) + run.cite(page)
 
 
-def tabulate_simulation(page, target):
-    run = SavedRun(target, "quick")
+def copy_table(page, target, build):
+    run = SavedRun(target, build)
     return format_table(run.header, run.rows) + run.cite(page)
 
 
@@ -172,7 +192,21 @@ JOBS = {
     "grep -r, cold": 0.6,
     "grep -r, again": 0.3,
 }
-SYSTEMS = {"EggsFS": "eggs", "MooseFS": "mfs", "CephFS": "ceph"}
+TRAINING = {
+    "write samples": 0.9,
+    "ls -l, cold": 0.2,
+    "epoch, cold": 0.6,
+    "epoch, again": 0.5,
+    "later epoch, cold": None,
+    "save from 16 ranks": 0.6,
+    "load by 16 ranks, cold": 0.85,
+    "stream beside paused readers, cold": 0.8,
+    "records of 1 MiB, cold": 0.8,
+    "sample mapped files, cold": None,
+}
+READING = [job for job in TRAINING if job.endswith(("cold", "again"))]
+WORKLOADS = ["volumes", "packed images", "cubes"]
+SYSTEMS = {"EggsFS": "eggs", "MooseFS": "mfs", "CephFS": "ceph", "local disk": "local"}
 MAIN_JOBS = [
     "save model",
     "load model, cold",
@@ -190,10 +224,16 @@ TABLES = {
     "jobs": tabulate_jobs,
     "counts of jobs": tabulate_counts,
     "main jobs": link_chart,
+    "training": lambda page: tabulate_training(page, "bench-jobs", TRAINING),
+    "delayed training": lambda page: tabulate_training(page, "bench-jobs-delayed", dict.fromkeys(TRAINING)),
+    "training with a hung disk": lambda page: tabulate_training(page, "bench-jobs-hung", dict.fromkeys(READING)),
+    "cached training": lambda page: tabulate_training(page, "bench-jobs-cached", {"epoch, cold": None, "later epoch, cold": 2.5}),
+    "accelerators": tabulate_accelerators,
+    "kernel client": lambda page: copy_table(page, "bench-kmod", "dist"),
     "stages": lambda page: tabulate_ci(page, "stage", "minutes"),
     "slowest tests": lambda page: tabulate_ci(page, "test", "s"),
-    "repair": lambda page: tabulate_simulation(page, "sim-repair"),
-    "durability": lambda page: tabulate_simulation(page, "sim-durability"),
+    "repair": lambda page: copy_table(page, "sim-repair", "quick"),
+    "durability": lambda page: copy_table(page, "sim-durability", "quick"),
 }
 
 

@@ -58,18 +58,19 @@ median() {
 
 compare() { # WHAT UNIT TARGET TEXT
 	awk -v fuse="$(median "$1" fuse)" -v kernel="$(median "$1" eggs)" -v unit="$2" -v target="$3" -v text="$4" \
-		'BEGIN { printf "%-34s %8.1f %8.1f %7.2f  %s\n", text, fuse * unit, kernel * unit, kernel / fuse, target }'
+		'BEGIN { printf "| %s | %.1f | %.1f | %.2f | %s |\n", text, fuse * unit, kernel * unit, kernel / fuse, target }'
 }
 
 check "make files" make_files
 check "mount the FUSE client in the guest" mount_fuse
 check "measure both clients" measure_all
-echo
-echo "                                       FUSE   kernel   ratio  target"
-compare read 1 ">= 1.5" "streamed cold reads, MB/s"
-compare cpu "$(awk "BEGIN { print 10 / $megabytes }")" "<= 0.6" "processor time, s per GB"
-compare names 1 ">= 3" "stat by name, per second"
-compare list 1 ">= 3" "stat of listed files, per second"
-echo
+{
+	echo "| what | FUSE | kernel | ratio | target |"
+	echo "|---|---|---|---|---|"
+	compare read 1 "at least 1.5" "streamed cold reads, MB/s"
+	compare cpu "$(awk "BEGIN { print 10 / $megabytes }")" "at most 0.6" "processor time, s per GB"
+	compare names 1 "at least 3" "stat by name, per second"
+	compare list 1 "at least 3" "stat of listed files, per second"
+} >&"${FIGURES_FD:-1}"
 at=/
 check "unmount the FUSE client" guest "umount /mnt/fuse"

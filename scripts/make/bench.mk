@@ -84,7 +84,7 @@ bench-interfaces: $(MEASURED_TARGET) python-install ## library, mount, Python an
 	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh client/python/benchmarks/interfaces.sh $(PYTHON) $(CARGO_TARGET_DIR)/seaweedfs/bin/weed $(ARGS)
 
 bench-kmod: $(MEASURED_TARGET) uml ## compares the kernel client with the FUSE client in one guest
-	UML=$(UML) PROGRAMS=$(MEASURED_BIN) PARTS=bench kmod/test.sh
+	UML=$(UML) PROGRAMS=$(MEASURED_BIN) PARTS=bench FIGURES_FD=3 $(RECORD) sh -c 'kmod/test.sh 3>&1 1>&2'
 
 bench-ci: override MEASURED = quick
 bench-ci: ## the minutes of each stage of CI that runs tests, and its slowest tests
