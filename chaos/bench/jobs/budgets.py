@@ -133,8 +133,8 @@ def whole_jobs(meter, top):
 
 
 def threads(meter, top):
-    # A quarter of the samples lie in directories with a shard of their own, where they rarely share a commit (ADR 105).
-    meter.job("samples", (700 + SAMPLES / 4, 200, 4000, 12_500), Jobs(top, None, 0).write_samples, THREAD_TIMERS, changes=SAMPLES)
+    # A quarter of the samples lie on a second shard, which makes its own commits (ADR 105).
+    meter.job("samples", (700 * 5 / 4, 200, 4000, 12_500), Jobs(top, None, 0).write_samples, THREAD_TIMERS, changes=SAMPLES)
 
 
 def delegated_jobs(meter, top):
@@ -150,8 +150,8 @@ def delegated_jobs(meter, top):
     assert not run(f"find {jobs.site} -newer {jobs.archive}"), "a batch has changed the time of a directory"
     time.sleep(2)  # the mount does not acquire a recalled directory at once
     meter.job("rm -r, delegated", (50, 200, 0, 4800), synced(jobs.remove), DELEGATED_TIMERS, changes=jobs.files)
-    # Five of the directories have a shard of their own, and so a delegation with its own batches and reserved blocks.
-    meter.job("samples, delegated", (150 + 5 * 25, 200, 1000 + 5 * 50, 12_500), synced(jobs.write_samples), DELEGATED_THREAD_TIMERS, changes=SAMPLES)
+    # The second shard has its own batches and reserved blocks.
+    meter.job("samples, delegated", (150 + 25, 200, 1000 + 50, 12_500), synced(jobs.write_samples), DELEGATED_THREAD_TIMERS, changes=SAMPLES)
 
 
 def large_reads(meter, top):

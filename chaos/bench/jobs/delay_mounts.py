@@ -3,15 +3,28 @@
 It delays only what they send, so the content that they read does not pass through this program.
 """
 
+import os
+import socket
 import subprocess
 import sys
+import timeit
 from pathlib import Path
 
 sys.path += [str(Path(__file__).parents[3] / folder) for folder in ("chaos/soak", "packages/test")]
 
 from delay import DEVICE, start_device
 
-ROUND_TRIP_SECONDS, MARK = 0.002, 7
+ROUND_TRIP_SECONDS, MARK, GROUP = 0.002, 7, int(sys.argv[1])
+
+
+def time_packet(group):
+    """The shortest time that a packet of this group takes."""
+    os.setegid(group)
+    with socket.socket(type=socket.SOCK_DGRAM) as probe:
+        os.setegid(0)
+        probe.bind(("127.0.0.1", 0))
+        return min(timeit.repeat(lambda: probe.sendto(b"x", probe.getsockname()) and probe.recv(1), number=1, repeat=50))
+
 
 start_device(ROUND_TRIP_SECONDS)
 for setting in "all/route_localnet", "all/accept_local":
@@ -22,8 +35,11 @@ for command in [
     "ip link set lo mtu 65000 address 02:00:00:00:00:01",
     "nft add table ip delay",
     "nft add chain ip delay output { type filter hook output priority 0 ; }",
-    f"nft add rule ip delay output meta skgid {int(sys.argv[1])} meta mark set {MARK}",
-    "tc qdisc add dev lo ingress",
-    f"tc filter add dev lo ingress protocol ip u32 match mark {MARK} 0xff action mirred egress redirect dev {DEVICE}",
+    f"nft add rule ip delay output meta skgid {GROUP} meta mark set {MARK}",
+    # A kernel without CONFIG_CLS_U32_MARK would accept the same rule from `tc`, and apply it to all packets.
+    "nft add table netdev delay",
+    "nft add chain netdev delay arrivals { type filter hook ingress device lo priority 0 ; }",
+    f"nft add rule netdev delay arrivals meta mark {MARK} fwd to {DEVICE}",
 ]:
     subprocess.run(command.split(), check=True)
+assert time_packet(0) < ROUND_TRIP_SECONDS <= time_packet(GROUP), "the delay does not apply to just this group"

@@ -6,6 +6,7 @@ use eggs_block_store::{
     Disk, DiskLayout, DiskOptions, EraseOrder, OpenError, StoreError, WriteOrder,
 };
 use eggs_crashfs::Ext4Volume;
+use eggs_proto::block::BlockRange;
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{
     BlockFacts, BlockId, Checksum, FailureDomainId, PAGE_BYTES, Statement, StorageClass, Time,
