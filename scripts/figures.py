@@ -117,7 +117,9 @@ def tabulate_training(page, target, wanted):
     for job, goal in wanted.items():
         own, *others = times = [run[f"training: {job}: {SYSTEMS[name]}: time"] for name in list_systems(run)]
         rows.append([job, *(format_figure(it, "s") for it in times), *compare_with_target(own / min(others), goal)])
-    columns = ["job", *list_systems(run), "our time ÷ the best other", "target"][: None if any(wanted.values()) else -1]
+    _, *names = list_systems(run)
+    ratio = f"EggsFS ÷ {names[0] if len(names) == 1 else 'the fastest other'}"
+    columns = ["job", "EggsFS", *names, ratio, *(["target"] if any(wanted.values()) else [])]
     return format_table(columns, [row[: len(columns)] for row in rows]) + run.cite(page)
 
 

@@ -140,8 +140,8 @@ fn explain_failure(path: &Path, error: &io::Error) -> VerbFailure {
     )
 }
 
-/// The files of a tree, and those that its symlinks lead to. Each path comes once. What lies on
-/// another file system needs no cache, and is left out.
+/// The files of a tree, and those that its symlinks lead to. Each path comes once. A symlink
+/// that leaves the mount is an error, because the cache cannot hold its target.
 struct TreeFiles {
     top: PathBuf,
     walk: walkdir::IntoIter,
@@ -170,10 +170,15 @@ impl TreeFiles {
         let target = link.canonicalize()?;
         let is_known = target.ancestors().any(|above| self.roots.contains(above));
         let is_loop = link.starts_with(&target);
-        if !is_known && !is_loop && target.metadata()?.dev() == self.top.metadata()?.dev() {
-            self.roots.insert(target.clone());
-            self.waiting.push(target);
+        if is_known || is_loop {
+            return Ok(());
         }
+        if target.metadata()?.dev() != self.top.metadata()?.dev() {
+            let target = target.display();
+            return Err(io::Error::other(format!("{target} is not on this mount")));
+        }
+        self.roots.insert(target.clone());
+        self.waiting.push(target);
         Ok(())
     }
 }
@@ -329,6 +334,13 @@ mod tests {
         let mut found = Vec::from_iter(TreeFiles::new(&at("model")));
         found.sort();
         assert!(found.pop().unwrap().unwrap_err().contains("model/6"));
+        assert!(
+            found
+                .pop()
+                .unwrap()
+                .unwrap_err()
+                .contains("/dev/null is not on this mount")
+        );
         assert_eq!(
             found,
             ["blobs/a", "blobs/b", "model/own"].map(|it| Ok(at(it)))

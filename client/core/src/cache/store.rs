@@ -143,9 +143,17 @@ impl PieceStore {
     }
 
     fn load_ledger(&mut self, file: &File) -> io::Result<()> {
-        let stored = fs::read_to_string(self.dir.join(SIZE_FILE))
-            .ok()
-            .and_then(|it| it.trim().parse().ok());
+        let path = self.dir.join(SIZE_FILE);
+        let stored = fs::read_to_string(&path);
+        if stored
+            .as_ref()
+            .is_err_and(|it| it.kind() == io::ErrorKind::NotFound)
+            && self.size != DEFAULT_BYTES
+        {
+            // Someone has removed the directory. Later processes need its size.
+            let _a_full_disk_still_serves = fs::write(&path, self.size.to_string());
+        }
+        let stored = stored.ok().and_then(|it| it.trim().parse().ok());
         self.size = stored.filter(|it| SIZES.contains(it)).unwrap_or(self.size);
         match CacheLedger::read_from(file) {
             Some(ledger) => self.ledger = ledger,

@@ -153,6 +153,18 @@ async fn pages_survive_reopening_and_a_smaller_size_evicts() {
 }
 
 #[tokio::test]
+async fn the_size_survives_a_removal_of_the_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let (cache, files) = (open(dir.path()), data_set(0, 2 * MIB, MIB));
+    read(&cache, files[0], 0..1).await;
+    std::fs::remove_dir_all(dir.path()).unwrap();
+    read(&cache, files[1], 0..1).await;
+    let capacity = |of: &ReadCache| of.shared.change_store(|it| Ok(it.capacity())).unwrap();
+    let later = ReadCache::open(dir.path(), None).unwrap();
+    assert_eq!(capacity(&later), capacity(&cache));
+}
+
+#[tokio::test]
 async fn damaged_files_are_misses_and_heal() {
     let dir = tempfile::tempdir().unwrap();
     let (caches, files) = ([open(dir.path())], data_set(0, MIB, 110_000));
