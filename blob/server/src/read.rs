@@ -23,8 +23,8 @@ use crate::memory::with_reservation;
 use crate::memory_budget::MemoryReservation;
 use crate::service::BlockResponse;
 
-/// Most pages of a block that the network thread reads from the page cache. Copying them takes less time than
-/// waking another thread.
+/// Most pages of a block that the network thread reads from the page cache. Copying them takes
+/// less time than waking another thread.
 const AT_ONCE_MAX: u32 = 16;
 /// How long the checksum of a block is remembered. Blocks never change.
 const CHECKSUM_KEPT: Duration = Duration::from_secs(60);
