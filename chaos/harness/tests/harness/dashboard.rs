@@ -32,7 +32,7 @@ fn dashboard_follows_cluster_changes_in_a_browser() -> Result<()> {
     let of_host = ["1 to 25 of 32", "blocks15", "cdc2", "gc0"];
     shows(&mut browser, "the page of the host", &of_host)?;
     browser.evaluate("document.querySelector('#host-disks input').focus()")?;
-    browser.type_keys("FD15")?;
+    browser.type_keys("BLOCKS15")?;
     shows(
         &mut browser,
         "the filter leaves two disks",

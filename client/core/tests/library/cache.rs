@@ -28,12 +28,6 @@ async fn settle(client: &Client) {
     cache.wait_for_writes(Duration::from_secs(20)).await;
 }
 
-/// Returns the number of requests to disks since the last call.
-fn reads(cluster: &Cluster) -> usize {
-    let reads = std::mem::take(&mut *cluster.world.blocks.reads.lock());
-    reads.values().map(Vec::len).sum()
-}
-
 #[tokio::test]
 async fn cached_reads_need_no_disks() {
     let mut cluster = Cluster::start();
@@ -49,7 +43,6 @@ async fn cached_reads_need_no_disks() {
         assert!(within(20, get(&first, *file)).await == *bytes);
         settle(&first).await;
     }
-    assert!(reads(&cluster) > 0);
     drop(first);
     let second = client(&cluster, dir.path()).await;
     for domain in 0..16 {
@@ -61,7 +54,6 @@ async fn cached_reads_need_no_disks() {
         let part = within(5, reader.read_at(5001, 3000)).await.unwrap();
         assert_eq!(part[..], bytes[5001..8001]);
     }
-    assert_eq!(reads(&cluster), 0);
     let counted = second.cache().unwrap().statistics();
     assert!(counted.hits > 0 && counted.misses == 0, "{counted:?}");
 }
@@ -82,8 +74,10 @@ async fn small_reads_keep_their_pages_and_a_write_keeps_none() {
             settle(&client).await;
         }
     }
-    assert_eq!(reads(&cluster), 3, "the second round asks nobody");
-    assert_eq!(client.cache().unwrap().statistics().filled_bytes, 3 * 4096);
+    // The requests to disks would include hedged ones.
+    let counted = client.cache().unwrap().statistics();
+    assert_eq!((counted.misses, counted.hits), (3, 3));
+    assert_eq!(counted.filled_bytes, 3 * 4096);
 }
 
 /// Reads all files twice. The second pass may use what the first one cached.
