@@ -1,7 +1,7 @@
 //! A snapshot reads like any tree, refuses each change, and stays in the caches of clients.
 
 use anyhow::{Context, Result, ensure};
-use eggs_client::snapshot::SnapshotProgress;
+use eggs_client::snapshot::{SnapshotProgress, digest_local};
 use eggs_client::{Client, FollowLast, Name};
 use eggs_harness::{ClusterOptions, ExtraMount, TestCluster};
 use eggs_proto::shard::BeginSnapshot;
@@ -109,6 +109,24 @@ fn take_snapshot(
         let info = client.create_snapshot(request, &progress).await?;
         Ok(client.digest_snapshot(info.id.root, &progress).await?)
     })
+}
+
+#[test]
+fn a_directory_that_is_hashed_in_batches_has_the_digest_of_its_local_copy() -> Result<()> {
+    let cluster = TestCluster::start(ClusterOptions::small())?;
+    let local = cluster.scratch()?.join("wide");
+    std::fs::create_dir_all(local.join("9/inner"))?;
+    for number in 10..10_000 {
+        std::fs::write(local.join(number.to_string()), number.to_string())?;
+    }
+    cluster
+        .cli(&["put", "-r", &local.to_string_lossy(), "/wide"])?
+        .ok()?;
+    let runtime = Runtime::new()?;
+    let client = runtime.block_on(cluster.client())?;
+    let digest = take_snapshot(&runtime, &client, "/wide", "monday")?;
+    ensure!(digest == runtime.block_on(digest_local(&local, &Default::default()))?);
+    Ok(())
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! top has a digest has all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -20,12 +21,15 @@ use super::{
     CHUNK_BYTES, ContentHasher, DigestDetail, FingerprintHasher, HashedEntry, SnapshotProgress,
     full_mode, hash_bytes,
 };
+use crate::SeekTarget;
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::{SeekTarget, fold_tree};
+use crate::tree::fold_in_batches;
 
 /// An interrupted computation loses the digests of at most this time.
 const STORE_PERIOD: Duration = Duration::from_secs(5);
+/// A directory is listed and hashed in batches of about this many entries, or 7 MB of memory.
+const BATCH_ENTRIES: usize = 8192;
 
 /// The prefixes that the caller has given to files, by the inodes of these before they were frozen.
 pub type KnownPrefixes = BTreeMap<InodeId, DigestDetail>;
@@ -36,6 +40,21 @@ type DigestRounds = BTreeMap<usize, Vec<(InodeId, MerkleDigest, DigestDetail)>>;
 
 /// The hashes of an inode and their round, or why a file at or below it cannot be read.
 type HashResult = Result<(InodeHashes, usize), ClientError>;
+
+/// An inode whose digest is being computed. Only a directory has batches.
+type OpenInode = (FrozenInode, Option<Box<DirectoryBatches>>);
+
+/// The part of a directory that is listed so far.
+struct DirectoryBatches {
+    hasher: FingerprintHasher,
+    /// The round of the directory's digest, or why it gets none.
+    round: Result<usize, ClientError>,
+    listed: usize,
+    /// The entries that the hasher lacks.
+    batch: Vec<FrozenEntry>,
+    /// Where the next batch begins.
+    next: Option<Vec<u8>>,
+}
 
 impl Client {
     /// Returns the digest of a frozen directory, such as the root of a snapshot.
@@ -73,32 +92,46 @@ impl Client {
         let unstored = &Mutex::new(DigestRounds::new());
         let open = &Mutex::new(BTreeSet::new());
         let enter = |inode: FrozenInode| async move {
-            let (dir, mut entries) = (inode.attributes.inode, Vec::new());
-            if dir.is_directory() {
-                if !open.lock().insert(dir) {
-                    return Err(ClientError::SnapshotDamaged { dir }); // it contains itself
-                }
-                let listed = self.list_selection(dir, FrozenSelection::Digests);
-                entries = check_complete(&inode.attributes, listed.await?)?;
+            let dir = inode.attributes.inode;
+            if !dir.is_directory() {
+                return Ok(((inode, None), Vec::new()));
             }
-            let below = entries.iter().filter_map(unhashed_inode).collect();
-            Ok(((inode, entries), below))
+            if !open.lock().insert(dir) {
+                return Err(ClientError::SnapshotDamaged { dir }); // it contains itself
+            }
+            let mut batches = Box::new(DirectoryBatches {
+                hasher: FingerprintHasher::default(),
+                round: Ok(0),
+                listed: 0,
+                batch: Vec::new(),
+                next: None,
+            });
+            let below = self.list_batch(&inode, Vec::new(), &mut batches).await?;
+            Ok(((inode, Some(batches)), below))
         };
-        let leave = |(mut inode, entries): (FrozenInode, Vec<_>), below| async move {
+        let leave = |(mut inode, batches): OpenInode, below| async move {
             let id = inode.attributes.inode;
             inode.detail = *prefixes.get(&inode.source).unwrap_or(&inode.detail);
-            let result = match id.is_directory() {
-                true => hash_directory(id, &entries, below),
-                false => self.hash_leaf(&inode, progress).await?,
+            let result = match batches {
+                None => self.hash_leaf(&inode, progress).await?,
+                Some(mut batches) => {
+                    batches.hash_batch(id, below);
+                    if let Some(from) = batches.next.take() {
+                        let below = self.list_batch(&inode, from, &mut batches).await?;
+                        return Ok(ControlFlow::Continue(((inode, Some(batches)), below)));
+                    }
+                    let DirectoryBatches { hasher, round, .. } = *batches;
+                    round.map(|round| (hasher.finish(), round))
+                }
             };
             open.lock().remove(&id);
             if let Ok(((digest, detail), round)) = result {
                 let mut rounds = unstored.lock();
                 rounds.entry(round).or_default().push((id, digest, detail));
             }
-            Ok(result)
+            Ok(ControlFlow::Break(result))
         };
-        let mut walk = Box::pin(fold_tree(inode, enter, leave));
+        let mut walk = Box::pin(fold_in_batches(inode, enter, leave));
         loop {
             let ended = tokio::time::timeout(STORE_PERIOD, &mut walk).await;
             let digests = std::mem::take(&mut *unstored.lock());
@@ -107,6 +140,25 @@ impl Client {
                 return result?.map(|((digest, _), _)| digest);
             }
         }
+    }
+
+    /// Lists the next entries of a directory, and returns those without a digest.
+    async fn list_batch(
+        &self,
+        dir: &FrozenInode,
+        from: Vec<u8>,
+        batches: &mut DirectoryBatches,
+    ) -> Result<Vec<FrozenInode>, ClientError> {
+        let (id, selection) = (dir.attributes.inode, FrozenSelection::Digests);
+        let page = self
+            .list_selection(id, selection, from, BATCH_ENTRIES)
+            .await?;
+        batches.listed += page.entries.len();
+        (batches.batch, batches.next) = (page.entries, page.next);
+        if batches.next.is_none() {
+            check_complete(&dir.attributes, batches.listed)?;
+        }
+        Ok(batches.batch.iter().filter_map(unhashed_inode).collect())
     }
 
     async fn hash_leaf(
@@ -187,9 +239,26 @@ fn unhashed_inode(entry: &FrozenEntry) -> Option<FrozenInode> {
     }
 }
 
-/// `below` has the results of the entries that lacked a digest.
-fn hash_directory(dir: InodeId, entries: &[FrozenEntry], below: Vec<HashResult>) -> HashResult {
-    let (mut hasher, mut below, mut round) = (FingerprintHasher::default(), below.into_iter(), 0);
+impl DirectoryBatches {
+    /// `below` has the results of the entries that lacked a digest.
+    fn hash_batch(&mut self, dir: InodeId, below: Vec<HashResult>) {
+        let batch = std::mem::take(&mut self.batch);
+        if let Ok(round) = self.round {
+            let needed = hash_entries(&mut self.hasher, dir, &batch, below);
+            self.round = needed.map(|needed| needed.max(round));
+        }
+    }
+}
+
+/// Returns the first round in which the directory's digest may be stored, as far as these entries
+/// are concerned.
+fn hash_entries(
+    hasher: &mut FingerprintHasher,
+    dir: InodeId,
+    entries: &[FrozenEntry],
+    below: Vec<HashResult>,
+) -> Result<usize, ClientError> {
+    let (mut below, mut round) = (below.into_iter(), 0);
     for entry in entries {
         hasher.add_entry(match entry.details {
             EntryDetails::Hashed {
@@ -230,5 +299,5 @@ fn hash_directory(dir: InodeId, entries: &[FrozenEntry], below: Vec<HashResult>)
             EntryDetails::Elsewhere => return Err(ClientError::SnapshotDamaged { dir }),
         });
     }
-    Ok((hasher.finish(), round))
+    Ok(round)
 }

@@ -73,7 +73,7 @@ impl Client {
         dir: &Attributes,
     ) -> Result<Vec<(Name, FrozenInode)>, ClientError> {
         let entries = self.list_unless(dir.inode, None).await?;
-        check_complete(dir, entries)
+        check_complete(dir, entries.len()).map(|()| entries)
     }
 
     /// Lists a frozen directory without the entries that it shares with another copy.
@@ -90,18 +90,22 @@ impl Client {
                 Err(unexpected_reply(dir.shard()))
             }
         };
-        let entries = self.list_selection(dir, selection).await?;
+        let listed = self.list_selection(dir, selection, Vec::new(), usize::MAX);
+        let entries = listed.await?.entries;
         entries.into_iter().map(with_details).collect()
     }
 
-    /// Lists a frozen directory, and fetches the details that its shard does not give.
+    /// Lists a frozen directory from a position on, until it has `count` entries or more. Fetches
+    /// the details that its shard does not give.
     pub(super) async fn list_selection(
         &self,
         dir: InodeId,
         selection: FrozenSelection,
-    ) -> Result<Vec<FrozenEntry>, ClientError> {
-        let (mut entries, mut next) = (Vec::new(), Some(Vec::new()));
-        while let Some(from) = next {
+        from: Vec<u8>,
+        count: usize,
+    ) -> Result<FrozenPage, ClientError> {
+        let (mut entries, mut next) = (Vec::new(), Some(from));
+        while let Some(from) = next.take_if(|_| entries.len() < count) {
             let query = ShardQuery::ListFrozen {
                 dir,
                 from,
@@ -122,15 +126,14 @@ impl Client {
         for (entry, details) in elsewhere.into_iter().zip(described) {
             entry.details = EntryDetails::Whole(Box::new(details));
         }
-        Ok(entries)
+        Ok(FrozenPage { entries, next })
     }
 }
 
 /// Refuses a listing that has more or fewer entries than its directory had.
-pub(super) fn check_complete<T>(dir: &Attributes, entries: Vec<T>) -> Result<Vec<T>, ClientError> {
-    let (dir, count) = (dir.inode, dir.size);
-    match entries.len() as u64 == count {
-        true => Ok(entries),
-        false => Err(ClientError::SnapshotDamaged { dir }),
+pub(super) fn check_complete(dir: &Attributes, listed: usize) -> Result<(), ClientError> {
+    match listed as u64 == dir.size {
+        true => Ok(()),
+        false => Err(ClientError::SnapshotDamaged { dir: dir.inode }),
     }
 }

@@ -1,9 +1,10 @@
 //! The traversal behind all work on trees: copying, removing, restoring, comparing and hashing.
 
 use std::collections::HashMap;
+use std::ops::ControlFlow;
 
-use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
+use futures::{TryFutureExt as _, TryStreamExt as _};
 
 const NODES_IN_FLIGHT: usize = 64;
 
@@ -45,6 +46,21 @@ where
     Entering: Future<Output = Result<(S, Vec<N>), E>>,
     Leaving: Future<Output = Result<R, E>>,
 {
+    let leave = |state, results| leave(state, results).map_ok(ControlFlow::Break);
+    fold_in_batches(top, enter, leave).await
+}
+
+/// Like [`fold_tree`], but `leave` may continue with a new state and further children. So the
+/// children of a node need not fit into memory together.
+pub(crate) async fn fold_in_batches<N, S, R, E, Entering, Leaving>(
+    top: N,
+    enter: impl Fn(N) -> Entering,
+    leave: impl Fn(S, Vec<R>) -> Leaving,
+) -> Result<R, E>
+where
+    Entering: Future<Output = Result<(S, Vec<N>), E>>,
+    Leaving: Future<Output = Result<ControlFlow<R, (S, Vec<N>)>, E>>,
+{
     let (enter, leave) = (&enter, &leave);
     let run = |slot: ChildSlot, step| async move {
         let result = match step {
@@ -52,7 +68,10 @@ where
                 let (state, children) = enter(node).await?;
                 StepResult::Entered(state, children)
             }
-            FoldStep::Leave(state, results) => StepResult::Left(leave(state, results).await?),
+            FoldStep::Leave(state, results) => match leave(state, results).await? {
+                ControlFlow::Continue((state, children)) => StepResult::Entered(state, children),
+                ControlFlow::Break(result) => StepResult::Left(result),
+            },
         };
         Ok((slot, result))
     };

@@ -13,6 +13,7 @@ mod undelete_plan;
 mod walk;
 
 pub use error::{OptionalResult, PathCause, PathContext, PathError};
+pub(crate) use fold::fold_in_batches;
 pub use fold::fold_tree;
 pub use remove::{EntryPath, RemovalCounts};
 pub use undelete::{RunMode, TreeOptions, Undeleted, push_if_newest};
