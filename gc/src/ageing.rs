@@ -12,6 +12,7 @@ use eggs_proto::shard::{AssignToHdd, ChangeCounts, Usage};
 use eggs_proto::{Extent, InodeId, InodeKind, Refusal, ShardId, StorageClass, Time};
 
 use crate::control::WorkControl;
+use crate::flash_files::FlashFiles;
 use crate::planning::{AgeingStep, SettledShard, blocks_of};
 use crate::position_file::PositionFile;
 use crate::quiet::QuietAnswers;
@@ -160,16 +161,22 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
 
     async fn visit_shard(&mut self, shard: ShardId, now: Time) -> Result<(), ClientError> {
         let mut pages = InodeList::Directories.pages(shard, PAGE);
+        let mut flash = FlashFiles::new(&self.repairer.map(), shard);
         while pages.has_more {
             for dir in pages.read_next(self.repairer).await? {
-                let result = self.visit_directory(dir, now).await;
+                let result = self.visit_directory(dir, now, &mut flash).await;
                 self.record_result(dir, result);
             }
         }
         Ok(())
     }
 
-    async fn visit_directory(&mut self, dir: InodeId, now: Time) -> Result<(), ClientError> {
+    async fn visit_directory(
+        &mut self,
+        dir: InodeId,
+        now: Time,
+        flash: &mut FlashFiles,
+    ) -> Result<(), ClientError> {
         let age = match self.client.policies(dir).await {
             Err(error) if error.is_not_found() => return Ok(()),
             policies => policies?.age,
@@ -190,8 +197,10 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
             {
                 let has_blocks = file.inode.kind() == InodeKind::File && file.physical_bytes > 0;
                 if has_blocks && age.is_due(&file, now) {
-                    let result = self.move_file(file.inode).await;
-                    self.record_result(file.inode, result);
+                    if flash.may_contain(self.repairer, file.inode).await? {
+                        let result = self.move_file(file.inode).await;
+                        self.record_result(file.inode, result);
+                    }
                 } else if has_blocks {
                     self.next_due = self.next_due.into_iter().chain(age.due_at(&file)).min();
                 }

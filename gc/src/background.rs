@@ -21,6 +21,7 @@ use crate::position_file::PositionFile;
 use crate::quiet::QuietAnswers;
 use crate::repairer::{RemoteRepairCluster, ScrubCluster as _};
 use crate::scrub::{ScrubPosition, bytes_from, scrub_batch};
+use crate::stats::RepairStats;
 use crate::stats::ScrubStats;
 use crate::worker::run_worker;
 use crate::{Args, balance, repair, reported};
@@ -50,8 +51,11 @@ pub(crate) async fn repair_loop(
     let mut ended = Instant::now();
     run_worker("repair", async || {
         let began = Instant::now();
-        let stats = repair::run_pass(&repairer, timeout, &mut memory).await;
-        metrics.record_repair(&stats);
+        let recorded = std::cell::Cell::default();
+        let record =
+            |stats: &_| metrics.record_repair(stats, &recorded.replace(RepairStats::clone(stats)));
+        let stats = repair::run_pass(&repairer, timeout, &mut memory, &record).await;
+        record(&stats);
         if stats.blocks > 0 {
             let took_ms = began.elapsed().as_millis() as u64;
             let (blocks, bytes, waiting) = (stats.blocks, stats.bytes, stats.waiting);
@@ -173,8 +177,9 @@ pub(crate) async fn balance_loop(client: &Client, args: &Args, work: &WorkContro
     let repairer = RemoteRepairCluster::new(client, args.node(), work);
     work.left.set(0);
     wait_to_move(args, work).await;
+    let position = std::cell::Cell::default();
     run_worker("balance", async || {
-        let round = balance::run_round(client, &repairer, work);
+        let round = balance::run_round(client, &repairer, work, &position);
         let moved = tokio::time::timeout(BALANCE_ROUND_MAX, round).await;
         work.left.set(0);
         (moved.ok().and_then(Result::err), wait_to_move(args, work))

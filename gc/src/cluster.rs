@@ -12,7 +12,7 @@ use eggs_proto::retention::RetentionLocks;
 use eggs_proto::shard::{
     ChangeRequest, GarbageBlock, QuietShard, ShardChange, ShardQuery, ShardReply,
 };
-use eggs_proto::{DiskId, DiskState, InodeId, MacTag, NodeId, ShardId};
+use eggs_proto::{DiskId, DiskState, FeatureLevel, InodeId, LevelRange, MacTag, NodeId, ShardId};
 
 use crate::forwards;
 use crate::planning::is_shard_of;
@@ -58,6 +58,11 @@ pub trait Cluster: ShardReader {
     /// The retention locks, as far as they are known. Shards enforce them in any case.
     async fn retention_locks(&self) -> RetentionLocks {
         RetentionLocks::default()
+    }
+
+    /// The feature level of the cluster.
+    fn level(&self) -> FeatureLevel {
+        LevelRange::SUPPORTED.newest
     }
 
     /// Returns true if this collector works on a shard.
@@ -112,6 +117,10 @@ impl ShardReader for RemoteCluster {
 }
 
 impl Cluster for RemoteCluster {
+    fn level(&self) -> FeatureLevel {
+        self.client.map().level
+    }
+
     async fn send_change(
         &self,
         shard: ShardId,

@@ -169,7 +169,12 @@ fn the_loop_sets_aside_an_old_version_that_the_client_has_left() {
 
 fn repair(cluster: &TestCluster) -> RepairStats {
     let timeout = Duration::from_secs(600);
-    run(repair::run_pass(cluster, timeout, &mut Default::default()))
+    run(repair::run_pass(
+        cluster,
+        timeout,
+        &mut Default::default(),
+        &|_| {},
+    ))
 }
 
 fn is_on(cluster: &TestCluster, file: InodeId, disk_id: DiskId) -> bool {

@@ -74,7 +74,9 @@ async fn digest_newest(
     tree: InodeId,
     progress: &SnapshotProgress,
 ) -> Result<bool, ClientError> {
-    let plan = SchedulePlan::new(&client.snapshot_catalog(tree).await?, Time(0));
+    let catalog = client.snapshot_catalog(tree).await?;
+    let schedule = client.snapshot_schedule(tree).await?;
+    let plan = schedule.map(|schedule| SchedulePlan::new(&catalog, schedule, Time(0)));
     let Some(snapshot) = plan.and_then(|plan| plan.undigested) else {
         return Ok(false);
     };

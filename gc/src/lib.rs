@@ -42,8 +42,11 @@ mod convert;
 mod digests;
 mod directories;
 mod drafts;
+mod flash_files;
 mod forwards;
 mod garbage;
+#[cfg(test)]
+mod growth_tests;
 mod metrics;
 mod pass;
 pub mod planning;
@@ -62,6 +65,7 @@ mod shard_visit;
 mod snapshots;
 mod stats;
 mod transients;
+mod version_pages;
 mod versions;
 mod worker;
 

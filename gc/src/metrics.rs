@@ -67,9 +67,14 @@ impl GcMetrics {
             .set(to_gauge(progress.seconds_left.unwrap_or(0)));
     }
 
-    /// Adds the statistics of a repair pass.
-    pub fn record_repair(&self, stats: &RepairStats) {
-        self.count_repaired(stats);
+    /// Adds the statistics of a repair pass, less those that were `recorded` earlier in that pass.
+    pub fn record_repair(&self, stats: &RepairStats, recorded: &RepairStats) {
+        self.count_repaired(&RepairStats {
+            blocks: stats.blocks - recorded.blocks,
+            bytes: stats.bytes - recorded.bytes,
+            failures: stats.failures - recorded.failures,
+            ..RepairStats::default()
+        });
         self.files_to_repair.set(to_gauge(stats.files));
         self.unrepaired.set(to_gauge(stats.waiting));
         self.beyond.set(to_gauge(stats.beyond));

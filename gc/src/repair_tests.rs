@@ -28,8 +28,13 @@ fn run<T>(future: impl Future<Output = T>) -> T {
     runtime.unwrap().block_on(future)
 }
 
-fn repair(cluster: &TestCluster) -> RepairStats {
-    run(repair::run_pass(cluster, TIMEOUT, &mut Default::default()))
+pub(crate) fn repair(cluster: &TestCluster) -> RepairStats {
+    run(repair::run_pass(
+        cluster,
+        TIMEOUT,
+        &mut Default::default(),
+        &|_| {},
+    ))
 }
 
 fn scrub(cluster: &TestCluster) -> ScrubStats {

@@ -174,8 +174,9 @@ impl SnapshotScheduler<'_> {
             Ok(_) | Err(_) => return Ok(None),
         }
         let catalog = read_catalog(self.cluster, tree).await?;
+        let schedule = self.cluster.client().snapshot_schedule(tree).await?;
         let now = read_usage(self.cluster, tree.shard()).await?.now;
-        Ok(SchedulePlan::new(&catalog, now))
+        Ok(schedule.map(|schedule| SchedulePlan::new(&catalog, schedule, now)))
     }
 
     async fn take_snapshot(&self, tree: InodeId) -> Result<(), ClientError> {

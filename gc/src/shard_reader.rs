@@ -1,5 +1,7 @@
 //! Reads of shards, page by page. Collection, repair and all other work share them.
 
+use std::collections::{BTreeMap, VecDeque};
+
 use eggs_client::ClientError;
 use eggs_proto::shard::{FileOwners, QuietShard, ShardQuery, ShardReply, Usage};
 use eggs_proto::snapshot::SnapshotCatalog;
@@ -11,6 +13,7 @@ use crate::planning::blocks_of;
 use crate::quiet::QuietAnswers;
 
 const EXTENTS_PER_QUERY: u32 = 64;
+const FILES_PER_QUERY: u32 = if cfg!(test) { 7 } else { 1024 };
 /// Shards that are asked for their counters at the same time.
 const USAGE_PARALLEL: usize = 16;
 
@@ -161,6 +164,51 @@ impl InodePages {
     }
 }
 
+/// The files of a shard on any of several disks, each of them once and in order. A large file has
+/// blocks on most disks, so work that goes disk by disk would read its extents for each of them.
+pub(crate) struct FilesOnDisks(Vec<(DiskId, InodePages, VecDeque<InodeId>)>);
+
+impl FilesOnDisks {
+    /// Begins after a file, or with the first one.
+    pub(crate) fn new<'a>(
+        shard: ShardId,
+        disks: impl IntoIterator<Item = &'a DiskId>,
+        after: Option<InodeId>,
+    ) -> Self {
+        let list = |disk: &DiskId| {
+            let pages = InodeList::FilesOn(*disk).pages(shard, FILES_PER_QUERY);
+            (*disk, InodePages { after, ..pages }, VecDeque::new())
+        };
+        Self(disks.into_iter().map(list).collect())
+    }
+
+    pub(crate) const fn has_more(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// Returns the next files, each with those of the disks that it is on.
+    pub(crate) async fn read_next(
+        &mut self,
+        shards: &impl ShardReader,
+    ) -> Result<BTreeMap<InodeId, Vec<DiskId>>, ClientError> {
+        for (_, pages, read) in self.0.iter_mut().filter(|(_, _, read)| read.is_empty()) {
+            read.extend(pages.read_next(shards).await?);
+        }
+        let open = self.0.iter().filter(|(_, pages, _)| pages.has_more);
+        let last = open.filter_map(|(_, pages, _)| pages.after).min();
+        let mut files: BTreeMap<InodeId, Vec<DiskId>> = BTreeMap::new();
+        for (disk, _, read) in &mut self.0 {
+            let known = read.partition_point(|file| last.is_none_or(|last| *file <= last));
+            for file in read.drain(..known) {
+                files.entry(file).or_default().push(*disk);
+            }
+        }
+        self.0
+            .retain(|(_, pages, read)| pages.has_more || !read.is_empty());
+        Ok(files)
+    }
+}
+
 /// Lists the extents of a file for maintenance: of the slices of the same blocks, only the first.
 pub(crate) struct ExtentPages {
     file: InodeId,
@@ -170,9 +218,13 @@ pub(crate) struct ExtentPages {
 
 impl ExtentPages {
     pub(crate) fn of_file(file: InodeId) -> Self {
+        Self::from_offset(file, 0)
+    }
+
+    pub(crate) fn from_offset(file: InodeId, offset: u64) -> Self {
         Self {
             file,
-            next: Some(0),
+            next: Some(offset),
             distinct: DistinctBlocks::default(),
         }
     }

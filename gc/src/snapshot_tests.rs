@@ -216,7 +216,7 @@ fn held_content_is_repaired_after_a_report_and_after_the_loss_of_a_disk() {
     assert_eq!(run(round).repaired.blocks, 1);
     cluster.lose(before[1].disk_id);
     let mut memory = Default::default();
-    let pass = repair::run_pass(&cluster, Default::default(), &mut memory);
+    let pass = repair::run_pass(&cluster, Default::default(), &mut memory, &|_| {});
     assert_eq!(run(pass).blocks, 1);
     let after = cluster.blocks(frozen);
     assert!(after[0].block != before[0].block && after[1].block != before[1].block);

@@ -76,7 +76,7 @@ pub struct RepairStats {
     pub wait: Option<RepairWait>,
     /// Extents with too few blocks left.
     pub beyond: u64,
-    /// Whether the pass ended early.
+    /// Whether the pass ended early, because other disks are lost by now.
     pub unfinished: bool,
     pub failures: u64,
     /// Description of the first failure.

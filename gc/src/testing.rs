@@ -50,6 +50,10 @@ pub struct TestCluster {
     pub forwards: RefCell<Option<Vec<ExtentForward>>>,
     pub queries: Cell<u64>,
     pub changes: Cell<u64>,
+    /// The old versions and extents in all replies.
+    pub rows: Cell<u64>,
+    /// Whether shards refuse changes that need space.
+    pub is_full: Cell<bool>,
 
     /// Damage that disks confirm.
     pub reported: RefCell<Vec<DamagedBlock>>,
@@ -234,6 +238,16 @@ impl TestCluster {
         else {
             panic!("not a transient file");
         };
+        let placed = self.add_extent(NewTransient { file, cookie }, (0, 5000), Vec::new());
+        (file, cookie, placed)
+    }
+
+    fn add_extent(
+        &self,
+        NewTransient { file, cookie }: NewTransient,
+        (offset, size): (u64, u64),
+        exclude: Vec<DiskId>,
+    ) -> Vec<PlacedBlock> {
         let scheme = Scheme {
             data: 1,
             parity: self.parity.get(),
@@ -241,25 +255,28 @@ impl TestCluster {
         let extent = ShardChange::AddExtent(AddExtent {
             file,
             cookie,
-            offset: 0,
+            offset,
             extent: NewExtent {
-                size: 5000,
+                size,
                 placement: StorageClass::Flash.into(),
-                layout: ExtentLayout::for_size(5000, scheme, 1 << 20),
+                layout: ExtentLayout::for_size(size, scheme, 1 << 20),
                 checksums: vec![Checksum(7); scheme.blocks()],
-                exclude: vec![],
+                exclude,
             },
             certify: None,
         });
-        match self.must(dir.shard(), extent) {
-            ShardReply::Placed(placed) => (file, cookie, placed),
+        match self.must(file.shard(), extent) {
+            ShardReply::Placed(placed) => placed,
             other => panic!("{other:?}"),
         }
     }
 
-    /// A transient file whose three blocks are stored.
-    pub fn store(&self, dir: InodeId) -> NewTransient {
-        let (file, cookie, placed) = self.begin(dir);
+    fn certify(
+        &self,
+        NewTransient { file, cookie }: NewTransient,
+        offset: u64,
+        placed: &[PlacedBlock],
+    ) {
         let proof = |block: &PlacedBlock| {
             let key = key_of(block.facts.disk_id);
             Some(key.sign(Statement::Written, &block.facts))
@@ -267,16 +284,50 @@ impl TestCluster {
         let certify = CertifyExtent {
             file,
             cookie,
-            offset: 0,
+            offset,
             proofs: placed.iter().map(proof).collect(),
         };
-        self.must(dir.shard(), certify);
+        self.must(file.shard(), certify);
+    }
+
+    /// A transient file whose three blocks are stored.
+    pub fn store(&self, dir: InodeId) -> NewTransient {
+        let (file, cookie, placed) = self.begin(dir);
+        self.certify(NewTransient { file, cookie }, 0, &placed);
         NewTransient { file, cookie }
+    }
+
+    /// A published file whose extents avoid the disks of the one before.
+    pub fn write_large(&self, dir: InodeId, text: &str, extents: u64) -> InodeId {
+        let (attributes, note) = (NEW, String::new());
+        let created = self.must(
+            dir.shard(),
+            CreateTransient {
+                dir,
+                attributes,
+                note,
+            },
+        );
+        let (file, mut last) = (created.try_into().unwrap(), Vec::new());
+        for offset in (0..extents).map(|number| number * 8192) {
+            let placed = self.add_extent(file, (offset, 8192), last);
+            self.certify(file, offset, &placed);
+            last = placed.iter().map(|block| block.facts.disk_id).collect();
+        }
+        self.publish(file, dir, text)
     }
 
     /// A published file of three blocks.
     pub fn write(&self, dir: InodeId, text: &str) -> InodeId {
-        let NewTransient { file, cookie } = self.store(dir);
+        self.publish(self.store(dir), dir, text)
+    }
+
+    fn publish(
+        &self,
+        NewTransient { file, cookie }: NewTransient,
+        dir: InodeId,
+        text: &str,
+    ) -> InodeId {
         let publish = ShardChange::Publish(Publish {
             file,
             cookie,
@@ -541,7 +592,13 @@ impl ShardReader for TestCluster {
             let what = "a shard".to_owned();
             return Err(ClientError::Deadline { what });
         }
-        Ok(self.read(shard, &query)?)
+        let reply = self.read(shard, &query)?;
+        if let ShardReply::Versions { versions, .. } = &reply {
+            self.rows.update(|rows| rows + versions.len() as u64);
+        } else if let ShardReply::Extents { extents, .. } = &reply {
+            self.rows.update(|rows| rows + extents.len() as u64);
+        }
+        Ok(reply)
     }
 }
 
@@ -561,6 +618,9 @@ impl Cluster for TestCluster {
     ) -> Result<ShardReply, ClientError> {
         self.be_interrupted();
         self.changes.set(self.changes.get() + 1);
+        if self.is_full.get() && eggs_shard::growth(&change) == eggs_proto::Growth::Grows {
+            return Err(Refusal::MetadataFull.into());
+        }
         Ok(self.apply(shard, PeerRole::Server, change)?)
     }
 

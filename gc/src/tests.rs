@@ -8,7 +8,7 @@ use crate::stats::PassStats;
 use crate::testing::{ROOT, TestCluster};
 
 /// Runs passes until one has no work, and returns their combined statistics.
-fn collect(cluster: &TestCluster, memory: &mut PassMemory) -> PassStats {
+pub(crate) fn collect(cluster: &TestCluster, memory: &mut PassMemory) -> PassStats {
     let mut total = PassStats::default();
     for _ in 0..20 {
         let PassResult { stats, .. } = pass(cluster, memory);

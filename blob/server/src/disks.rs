@@ -28,6 +28,10 @@ const REPORT_AGE_MAX: Duration = Duration::from_secs(10);
 const LARGE_PROBE_BYTES: usize = 1 << 20;
 /// How long a stopping process waits for the last jobs of its disks.
 const RELEASE_WAIT: Duration = Duration::from_secs(1);
+/// A disk continues its count this long after it has opened, when its server has registered.
+const COUNT_DELAY: Duration = Duration::from_secs(2);
+/// The least pause between two steps of the count.
+const COUNT_PAUSE_MIN: Duration = Duration::from_millis(5);
 
 pub struct ServedDisk {
     pub disk: Disk,
@@ -174,6 +178,16 @@ impl ServedDisks {
         }
     }
 
+    /// Extends the list of packs of every disk that needs it.
+    pub(crate) fn update_pack_lists(&self) {
+        for served in self.all() {
+            let disk = served.clone();
+            let _ = served
+                .pool
+                .submit_job(WorkKind::Background, move || disk.disk.update_pack_list());
+        }
+    }
+
     /// Removes expired tombstones of every disk.
     pub(crate) fn sweep_tombstones(&self) {
         for served in self.all() {
@@ -186,6 +200,25 @@ impl ServedDisks {
 }
 
 impl ServedDisk {
+    /// Counts the blocks that the disk has only estimated, with at most half of its time.
+    pub(crate) async fn finish_count(self: Arc<Self>) {
+        let mut pause = COUNT_DELAY;
+        loop {
+            tokio::time::sleep(pause).await;
+            let (began, served) = (Instant::now(), self.clone());
+            let (sender, has_more) = tokio::sync::oneshot::channel();
+            let step = move || _ = sender.send(served.disk.count_further());
+            let _refused_if_overloaded = self.pool.submit_job(WorkKind::Background, step);
+            if has_more.await == Ok(false) {
+                return;
+            }
+            pause = match self.usage() {
+                Some(_) => began.elapsed().max(COUNT_PAUSE_MIN),
+                None => COUNT_DELAY, // it hangs or is missing
+            };
+        }
+    }
+
     fn refresh_report(&self) {
         if !self.standing.inspect_disk(&self.disk) {
             *self.report.lock() = None;

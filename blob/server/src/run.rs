@@ -15,7 +15,7 @@ use eggs_obs::{Health, Metrics};
 use eggs_proto::generation::GenerationRule;
 use eggs_proto::hello::WireProtection;
 use eggs_proto::trouble::Trouble;
-use eggs_proto::{NodeId, ProcessRole};
+use eggs_proto::{NodeId, PACK_LISTS, ProcessRole};
 use eggs_rpc::{
     ActivityMeter, Client, ClientLimits, Credentials, GenerationGate, HostAddress, Server,
     ServerLimits, next_tick,
@@ -152,8 +152,8 @@ async fn exit_if_refused(
     }
 }
 
-/// Starts the probes of each disk, updates reports, removes expired tombstones, and returns free
-/// memory after a burst of work.
+/// Starts the count and the probes of each disk, updates reports and lists, removes expired
+/// tombstones, and returns free memory after a burst of work.
 async fn run_upkeep(
     disks: ServedDisks,
     metrics: BlockMetrics,
@@ -163,6 +163,10 @@ async fn run_upkeep(
     let (mut moved, mut kept, mut probed) = (0, false, 0);
     for looks in 0u32.. {
         for served in disks.all().skip(probed).cloned() {
+            tokio::spawn(
+                stop.clone()
+                    .run_until_cancelled_owned(served.clone().finish_count()),
+            );
             let trouble = Trouble::DiskStalls(served.disk.id());
             let path = served.disk.path().to_owned();
             let probing = report_stalls(registry.clone(), trouble, path, move || {
@@ -172,6 +176,9 @@ async fn run_upkeep(
             probed += 1;
         }
         disks.refresh_reports();
+        if registry.map().level.permits(&PACK_LISTS) {
+            disks.update_pack_lists();
+        }
         let moved_now = metrics.written.get() + metrics.read.get();
         let idle = moved_now == moved;
         if idle && kept {

@@ -61,6 +61,7 @@ impl Disk {
 
     /// Opens a block's file by its name, to see the state on the disk.
     pub(crate) fn open_block_by_name(&self, block: BlockId) -> Result<BlockFile, StoreError> {
+        self.read_packs_of(block)?;
         let (path, packed) = self.locate_block(block);
         let file = match File::open(path) {
             Ok(file) => file,

@@ -12,6 +12,7 @@ use eggs_proto::{BlockId, DiskId, FailureDomainId, StorageClass, Time};
 use parking_lot::Mutex;
 use rustix::fs::{FlockOperation, flock};
 
+use crate::counting::DirectoryCount;
 use crate::disk_errors::prevents_changes;
 use crate::forwards::OpenForwards;
 use crate::label::DiskLabel;
@@ -39,7 +40,7 @@ pub struct Disk {
     pub(crate) forwards: Mutex<Option<OpenForwards>>,
     /// Whether new blocks go into packs, once that is allowed.
     pub(crate) packing: OnceLock<bool>,
-    slots: Vec<BlockDirectory>,
+    pub(crate) slots: Vec<BlockDirectory>,
     /// The preallocated blocks that are being written.
     pub(crate) claimed: Mutex<BTreeSet<BlockId>>,
     /// Number of the next temporary file.
@@ -52,7 +53,7 @@ pub struct Disk {
 #[derive(Debug, Default)]
 pub(crate) struct BlockDirectory {
     /// Held while a name appears or disappears, so that writes, erasures and counters agree.
-    pub names: Mutex<()>,
+    pub names: Mutex<DirectoryCount>,
     pub sync: SharedSync,
 }
 
@@ -130,12 +131,12 @@ impl Disk {
     ) -> Result<Self, OpenError> {
         remove_leftovers(&paths)?;
         let slots = (0..SLOTS).map(|_| BlockDirectory::default());
-        let mut disk = Self {
+        let disk = Self {
             packs: PackIndex::default(),
             forwards: Mutex::default(),
             packing: OnceLock::new(),
             presence: DiskPresence::open(&paths)?,
-            counters: DiskCounters::scan_disk(&paths)?,
+            counters: DiskCounters::default(),
             tombstones: TombstoneSet::load(&paths)?,
             tombstone_sync: SharedSync::default(),
             open: OpenBlocks::default(),
@@ -148,6 +149,7 @@ impl Disk {
             paths,
             lock,
         };
+        disk.begin_count()?;
         disk.load_packs()?;
         Ok(disk)
     }

@@ -5,6 +5,7 @@ use std::{fs, io};
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockFacts, BlockId, MacTag, Statement, Time, Tombstone};
 
+use crate::counting::DirectoryCount;
 use crate::tombstones::TombstoneStorage;
 use crate::usage::counted_bytes;
 use crate::{Disk, StoreError};
@@ -41,10 +42,11 @@ impl Disk {
             TombstoneStorage::OnDisk => self.sync_tombstones()?,
             TombstoneStorage::InMemory => {}
         }
-        let names = self.directory_of(facts.block).names.lock();
+        self.read_packs_of(facts.block)?;
+        let mut names = self.directory_of(facts.block).names.lock();
         // Two writes can store both kinds, just when packs are allowed or full.
         let was_packed = self.erase_packed(facts.block)?;
-        let was_file = self.remove_file(facts.block)?;
+        let was_file = self.remove_file(&mut names, facts.block)?;
         drop(names);
         // Sync even if the block is missing: an earlier removal may not be durable yet.
         if was_file || !was_packed {
@@ -55,13 +57,13 @@ impl Disk {
     }
 
     /// Returns false if the block has no file.
-    fn remove_file(&self, block: BlockId) -> Result<bool, StoreError> {
+    fn remove_file(&self, names: &mut DirectoryCount, block: BlockId) -> Result<bool, StoreError> {
         let path = self.paths.block_file(block);
         let length = fs::metadata(&path).map(|found| found.len());
         match length.and_then(|length| fs::remove_file(&path).map(|()| length)) {
             Ok(length) => {
                 self.open.forget_block(block);
-                self.counters.remove_block(counted_bytes(length));
+                self.count_file(names, block, [Some(counted_bytes(length)), None]);
                 Ok(true)
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),

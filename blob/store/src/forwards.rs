@@ -1,11 +1,7 @@
 //! The log of forwards, which says where re-encoded content is now (ADR 70).
 //!
-//! ```text
-//! forwards/NUMBER      frames, each of them:
-//!    0  8  length of the body
-//!    8  8  XXH64 (seed 0) over the body
-//!   16     the body: a list of forwards, in postcard
-//! ```
+//! Each file `forwards/NUMBER` consists of [frames](crate::frames), each with a list of forwards in
+//! postcard.
 //!
 //! A process never appends to a file of an earlier one, or after an error. So only the last frame
 //! of a file can be torn. The oldest files are removed by size and not by age: no clock can lose
@@ -20,9 +16,8 @@ use eggs_durable::sync_directory;
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::forward::ExtentForward;
 use eggs_proto::{decode, encode};
-use xxhash_rust::xxh64::xxh64;
 
-use crate::format::le_u64;
+use crate::frames::{read_frames, to_frame};
 use crate::paths::parse_hex;
 use crate::{Disk, StoreError};
 
@@ -32,7 +27,6 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 const LOG_DIVISOR: u64 = 1000;
 /// On small disks it may take this much, in bytes.
 const LOG_BYTES_MIN: u64 = 64 << 20;
-const HEADER_BYTES: usize = 16;
 
 /// The file to which this process appends.
 #[derive(Debug)]
@@ -46,12 +40,10 @@ impl Disk {
     pub fn store_forwards(&self, forwards: &[ExtentForward]) -> Result<(), StoreError> {
         self.check_writable()?;
         let body = encode(&forwards);
-        let length = body.len() as u64;
-        if length > FILE_BYTES_MAX {
+        if body.len() as u64 > FILE_BYTES_MAX {
             return Err(BlockRefusal::Malformed.into());
         }
-        let header = [length.to_le_bytes(), xxh64(&body, 0).to_le_bytes()];
-        let frame = [header.as_flattened(), &body].concat();
+        let frame = to_frame(&body);
         let mut current = self.forwards.lock();
         let mut open = match current.take() {
             Some(open) if open.bytes < FILE_BYTES_MAX => open,
@@ -78,16 +70,8 @@ impl Disk {
             return Ok(None);
         };
         let bytes = fs::read(path).map_err(failed)?;
-        let (mut rest, mut forwards) = (&bytes[..], Vec::new());
-        while let Some((header, after)) = rest.split_at_checked(HEADER_BYTES)
-            && let Some((body, after)) = after.split_at_checked(le_u64(header, 0) as usize)
-        {
-            if xxh64(body, 0) == le_u64(header, 8) {
-                forwards.extend(decode::<Vec<ExtentForward>>(body).unwrap_or_default());
-            }
-            rest = after;
-        }
-        Ok(Some((*number, forwards)))
+        let lists = read_frames(&bytes).filter_map(|body| decode::<Vec<_>>(body?).ok());
+        Ok(Some((*number, lists.flatten().collect())))
     }
 
     /// Removes the oldest files if the log is too large, and creates the next one.

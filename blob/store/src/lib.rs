@@ -21,12 +21,14 @@
 
 mod access;
 mod check;
+mod counting;
 mod disk;
 mod disk_errors;
 mod erase;
 mod error;
 mod format;
 mod forwards;
+mod frames;
 mod label;
 mod list;
 mod open_blocks;

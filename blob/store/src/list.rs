@@ -1,60 +1,77 @@
-//! Lists blocks, for scrubbing and for finding blocks without an owner.
-//!
-//! Names are spread over many directories, so each page of the list reads all names. The list needs
-//! no memory between pages.
+//! Lists the blocks of a disk in the order of their hashes. That is the order of their directories,
+//! so a page reads only those that it covers.
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::time::{Duration, Instant};
 
+use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockId, LIST_BLOCKS_MAX};
 
 use crate::format::data_bytes;
-use crate::paths::{SLOTS, parse_block};
+use crate::paths::{BlockHash, SLOTS, parse_block};
 use crate::{Disk, StoreError};
+
+/// A page ends after this time, because a cold hard disk would not fill it before any time-out.
+const PAGE_TIME: Duration = Duration::from_secs(2);
 
 /// A page of a listing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BlockList {
-    /// Ids in ascending order with bytes of data; zero bytes for a file with an invalid length.
+    /// Ids with bytes of data; zero bytes for a file with an invalid length.
     pub blocks: Vec<(BlockId, u64)>,
     pub more: bool,
 }
 
 impl Disk {
-    /// Lists blocks after `after` in order of their ids, at most `limit` and [`LIST_BLOCKS_MAX`].
+    /// Lists the blocks that follow `after` in the order of this disk, at most `limit` and
+    /// [`LIST_BLOCKS_MAX`]. Refuses with `Overloaded` until the disk has read all its packs.
     pub fn list_blocks(&self, after: Option<BlockId>, limit: u32) -> Result<BlockList, StoreError> {
-        let limit = limit.clamp(1, LIST_BLOCKS_MAX) as usize;
-        // The sizes of files are looked up at the end.
-        let packed = self.packs.list_blocks(after, limit + 1).into_iter();
-        let mut first: BTreeMap<_, _> = packed.map(|(block, size)| (block, Some(size))).collect();
-        for slot in 0..SLOTS {
-            let failed = |error| self.count_error("list a directory of blocks", error);
-            for entry in fs::read_dir(self.paths.slot_dir(slot)).map_err(failed)? {
-                let name = entry.map_err(failed)?.file_name();
-                let Some(block) = name.to_str().and_then(parse_block) else {
-                    continue;
-                };
-                if after.is_none_or(|after| block > after) {
-                    first.entry(block).or_insert(None);
+        if self.read_further_packs() {
+            return Err(BlockRefusal::Overloaded.into());
+        }
+        let (limit, began) = (limit.clamp(1, LIST_BLOCKS_MAX) as usize, Instant::now());
+        let (after, mut page) = (after.map(BlockHash::of_block), BlockList::default());
+        let mut packed = self
+            .packs
+            .list_blocks(after, limit + 1)
+            .into_iter()
+            .peekable();
+        'slots: for slot in after.map_or(0, BlockHash::slot)..SLOTS {
+            let mut found = self.list_files(slot, after)?;
+            while let Some((hash, place)) = packed.next_if(|(hash, _)| hash.slot() == slot) {
+                found.insert(hash, Some(place.size()));
+            }
+            for (hash, size) in found {
+                let is_late = !page.blocks.is_empty() && began.elapsed() > PAGE_TIME;
+                page.more = page.blocks.len() == limit || is_late;
+                if page.more {
+                    break 'slots;
                 }
-                if first.len() > limit + 1 {
-                    first.pop_last();
-                }
+                // Skips a block that was erased after its name was read.
+                let of_file = || fs::metadata(self.paths.block_file(hash.block())).ok();
+                let size = size.or_else(|| Some(data_bytes(of_file()?.len()).unwrap_or(0)));
+                page.blocks.extend(size.map(|size| (hash.block(), size)));
             }
         }
         self.refuse_if_missing()?;
-        let more = first.len() > limit;
-        // Skips blocks that were erased after their name was read.
-        let sizes = first.into_iter().take(limit).filter_map(|(block, packed)| {
-            if let Some(size) = packed {
-                return Some((block, size));
-            }
-            let found = fs::metadata(self.paths.block_file(block)).ok()?;
-            Some((block, data_bytes(found.len()).unwrap_or(0)))
-        });
-        Ok(BlockList {
-            blocks: sizes.collect(),
-            more,
-        })
+        Ok(page)
+    }
+
+    /// The later blocks with files in one directory. Their sizes are not known yet.
+    fn list_files(
+        &self,
+        slot: usize,
+        after: Option<BlockHash>,
+    ) -> Result<BTreeMap<BlockHash, Option<u64>>, StoreError> {
+        let failed = |error| self.count_error("list a directory of blocks", error);
+        let mut files = BTreeMap::new();
+        for entry in fs::read_dir(self.paths.slot_dir(slot)).map_err(failed)? {
+            let name = entry.map_err(failed)?.file_name();
+            let hash = name.to_str().and_then(parse_block).map(BlockHash::of_block);
+            let hash = hash.filter(|hash| hash.slot() == slot && Some(*hash) > after);
+            files.extend(hash.map(|hash| (hash, None)));
+        }
+        Ok(files)
     }
 }

@@ -5,6 +5,7 @@
 //! mark                  random numbers that tell this state of the disk from older ones
 //! blocks/HH/BLOCK       block files, spread by a hash
 //! packs/NUMBER          packs of small blocks
+//! pack-list             the blocks of the full packs, so that a start need not read those
 //! forwards/NUMBER       where content went that was encoded anew
 //! tmp/                  files being written; emptied at open
 //! gone/BLOCK-TIME       tombstones: the block is erased, and its capabilities end by the time
@@ -30,6 +31,7 @@ pub(crate) struct DiskPaths {
     pub mark: PathBuf,
     pub blocks: PathBuf,
     pub packs: PathBuf,
+    pub pack_list: PathBuf,
     pub tmp: PathBuf,
     pub gone: PathBuf,
     pub forwards: PathBuf,
@@ -43,6 +45,7 @@ impl DiskPaths {
             mark: root.join("mark"),
             blocks: root.join("blocks"),
             packs: root.join("packs"),
+            pack_list: root.join("pack-list"),
             tmp: root.join("tmp"),
             gone: root.join("gone"),
             forwards: root.join("forwards"),
@@ -71,11 +74,34 @@ impl DiskPaths {
     }
 }
 
-/// The directory of a block; part of the format. The low byte of a block id is its shard and the
-/// rest a counter. The top bits of a product with an odd constant spread such ids evenly
+/// The hash of a block id. Each id has another one. The low byte of an id is its shard and the rest
+/// a counter. The top bits of a product with an odd constant spread such ids evenly
 /// ([Fibonacci hashing](https://en.wikipedia.org/wiki/Hash_function#Fibonacci_hashing)).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct BlockHash(u64);
+
+impl BlockHash {
+    const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
+    /// Undoes a multiplication with the factor.
+    const INVERSE: u64 = 0xf1de_83e1_9937_733d;
+
+    pub const fn of_block(block: BlockId) -> Self {
+        const { assert!(Self::FACTOR.wrapping_mul(Self::INVERSE) == 1) };
+        Self(block.0.wrapping_mul(Self::FACTOR))
+    }
+
+    pub const fn block(self) -> BlockId {
+        BlockId(self.0.wrapping_mul(Self::INVERSE))
+    }
+
+    /// The directory of the block; part of the format.
+    pub const fn slot(self) -> usize {
+        (self.0 >> 56) as usize
+    }
+}
+
 pub(crate) const fn slot_of(block: BlockId) -> usize {
-    (block.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as usize
+    BlockHash::of_block(block).slot()
 }
 
 pub(crate) fn parse_block(name: &str) -> Option<BlockId> {

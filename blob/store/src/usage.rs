@@ -1,16 +1,17 @@
 //! Space and errors of a disk.
 //!
-//! The disk counts bytes and blocks when it opens, and then in memory. Each call asks the file
-//! system for its free space.
+//! The disk counts bytes and blocks in memory. After it has opened, they are
+//! [estimates](crate::counting) for a while. Each call asks the file system for its free space.
 
+use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::{fs, io};
 
 use eggs_proto::block::BlockRefusal;
+use parking_lot::Mutex;
 
+use crate::counting::{FileTotals, RunningCount};
 use crate::format::data_bytes;
-use crate::paths::{DiskPaths, SLOTS, parse_block};
-use crate::{Disk, OpenError, StoreError};
+use crate::{Disk, StoreError};
 
 /// Space and errors of a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,8 +32,10 @@ pub struct DiskUsage {
 
 #[derive(Debug, Default)]
 pub(crate) struct DiskCounters {
-    pub blocks: AtomicU64,
-    pub bytes: AtomicU64,
+    pub files: Mutex<FileTotals>,
+    /// Locked while the count waits for the disk.
+    pub running: Mutex<RunningCount>,
+    packed: Mutex<BlockCount>,
     /// Bytes of writes in progress, so that two writes never use the same space.
     pub pending: AtomicU64,
     pub io_errors: AtomicU64,
@@ -58,33 +61,63 @@ impl Drop for SpaceReservation<'_> {
     }
 }
 
-impl DiskCounters {
-    pub fn scan_disk(paths: &DiskPaths) -> Result<Self, OpenError> {
-        let counters = Self::default();
-        for slot in 0..SLOTS {
-            let dir = paths.slot_dir(slot);
-            let failed = || OpenError::io("count blocks in", &dir);
-            for entry in fs::read_dir(&dir).map_err(failed())? {
-                let entry = entry.map_err(failed())?;
-                if entry.file_name().to_str().and_then(parse_block).is_some() {
-                    let length = entry.metadata().map_err(failed())?.len();
-                    counters.add_block(counted_bytes(length));
-                }
-            }
+/// A number of blocks, and their bytes of data.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct BlockCount {
+    pub blocks: u64,
+    pub bytes: u64,
+}
+
+impl BlockCount {
+    pub const fn plus(self, other: Self) -> Self {
+        Self {
+            blocks: self.blocks.saturating_add(other.blocks),
+            bytes: self.bytes.saturating_add(other.bytes),
         }
-        Ok(counters)
     }
 
-    /// Counts a new block with so many bytes of data.
-    pub fn add_block(&self, bytes: u64) {
-        self.blocks.fetch_add(1, Ordering::Relaxed);
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+    pub const fn minus(self, other: Self) -> Self {
+        Self {
+            blocks: self.blocks.saturating_sub(other.blocks),
+            bytes: self.bytes.saturating_sub(other.bytes),
+        }
     }
 
-    /// Counts the removal of a block with so many bytes of data.
-    pub fn remove_block(&self, bytes: u64) {
-        self.blocks.fetch_sub(1, Ordering::Relaxed);
-        self.bytes.fetch_sub(bytes, Ordering::Relaxed);
+    /// The count of a `whole`, if this is that of a `part` of it.
+    pub fn scaled(self, whole: usize, part: usize) -> Self {
+        let scale = |it| u64::try_from(u128::from(it) * whole as u128 / part.max(1) as u128);
+        let [blocks, bytes] = [self.blocks, self.bytes].map(|it| scale(it).unwrap_or(u64::MAX));
+        Self { blocks, bytes }
+    }
+}
+
+/// Counts blocks of these sizes.
+impl FromIterator<u64> for BlockCount {
+    fn from_iter<I: IntoIterator<Item = u64>>(sizes: I) -> Self {
+        let blocks = sizes.into_iter().map(|bytes| Self { blocks: 1, bytes });
+        blocks.fold(Self::default(), Self::plus)
+    }
+}
+
+impl DiskCounters {
+    pub fn add_packed(&self, count: BlockCount) {
+        let mut packed = self.packed.lock();
+        *packed = packed.plus(count);
+    }
+
+    pub fn remove_packed(&self, count: BlockCount) {
+        let mut packed = self.packed.lock();
+        *packed = packed.minus(count);
+    }
+
+    /// The blocks in packs, also in those that are not read yet.
+    pub fn packed(&self) -> BlockCount {
+        *self.packed.lock()
+    }
+
+    fn total(&self) -> BlockCount {
+        let files = self.files.lock().estimate();
+        files.plus(self.packed())
     }
 }
 
@@ -99,12 +132,12 @@ impl Disk {
         let counters = &self.counters;
         let file_system = self.file_system()?;
         let cap = self.options.capacity_bytes_max.unwrap_or(u64::MAX);
-        let pending = counters.pending.load(Ordering::Relaxed);
+        let (pending, total) = (counters.pending.load(Ordering::Relaxed), counters.total());
         Ok(DiskUsage {
             capacity_bytes: (file_system.total / self.options.sharing_disks.max(1)).min(cap),
             available_bytes: self.fair_capacity(&file_system).saturating_sub(pending),
-            used_bytes: counters.bytes.load(Ordering::Relaxed),
-            blocks: counters.blocks.load(Ordering::Relaxed),
+            used_bytes: total.bytes,
+            blocks: total.blocks,
             tombstones: self.tombstones.len() as u64,
             io_errors: counters.io_errors.load(Ordering::Relaxed),
             fenced: self.is_fenced(),
@@ -127,7 +160,7 @@ impl Disk {
     fn available_bytes(&self, file_system: &FileSystemSpace) -> u64 {
         let reserve = self.options.reserve_of(file_system.total);
         let cap = self.options.capacity_bytes_max.unwrap_or(u64::MAX);
-        let used = self.counters.bytes.load(Ordering::Relaxed);
+        let used = self.counters.total().bytes;
         file_system
             .free
             .saturating_sub(reserve)

@@ -251,17 +251,17 @@ impl Disk {
         let block = order.facts.block;
         let slot = self.directory_of(block);
         let path = self.paths.block_file(block);
-        let _names = slot.names.lock();
+        let mut names = slot.names.lock();
         // Check again under the lock: the block may have been erased meanwhile.
         self.tombstones.check_write(order)?;
         let replaced = fs::metadata(&path).ok().map(|found| found.len());
         fs::rename(&temporary.path, &path).map_err(|error| self.fail_write(error))?;
         temporary.published = true;
-        if let Some(replaced) = replaced {
+        if replaced.is_some() {
             self.open.forget_block(block);
-            self.counters.remove_block(counted_bytes(replaced));
         }
-        self.counters.add_block(counted_bytes(length));
+        let sizes = [replaced, Some(length)].map(|length| length.map(counted_bytes));
+        self.count_file(&mut names, block, sizes);
         Ok(())
     }
 

@@ -498,6 +498,11 @@ pub const UNREACHABLE_CHANGES: &[(&str, &str)] = &[
         "ScheduleSnapshots",
         "no simulated collector takes snapshots: the tests of gc do",
     ),
+    ("ScheduleThinned", "as ScheduleSnapshots"),
+    (
+        "QueueVersions",
+        "no directory has so many old versions: the tests of gc do",
+    ),
     ("MarkDeleted", "no client speaks S3: chaos/model"),
     ("DiscardVersion", "no client speaks S3: chaos/model"),
     (

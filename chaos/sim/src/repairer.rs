@@ -32,7 +32,7 @@ pub(crate) async fn repair_for_ever(client: Client) {
     let mut memory = eggs_gc::RepairMemory::default();
     let mut pause = INTERVAL;
     loop {
-        let stats = eggs_gc::repair_pass(&cluster, SILENCE_MAX, &mut memory).await;
+        let stats = eggs_gc::repair_pass(&cluster, SILENCE_MAX, &mut memory, &|_| {}).await;
         let sim = &cluster.0.sim;
         sim.with(|world| world.note_repair(&stats));
         pause = stats.next_pause(INTERVAL, pause);

@@ -13,6 +13,7 @@ mod cache;
 mod context;
 mod failure;
 mod files;
+mod kept_periods;
 mod kernel;
 mod known_registry;
 mod operate;

@@ -3,30 +3,22 @@
 //! **Invariant:** a snapshot displaces no other one before it has been there for the least age. So
 //! a flood of new snapshots leaves that time to notice it.
 //!
-//! **Invariant:** the first snapshot to arrive for an hour, a day or a week stands for it.
+//! **Invariant:** the first snapshot to arrive for an hour, a day, a week or a month stands for it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use eggs_proto::Time;
+use eggs_proto::snapshot::KeptPeriods;
 
 use crate::{SnapshotCondition, SnapshotSummary};
 
-const HOUR_MS: u64 = 3_600_000;
-const DAY_MS: u64 = 24 * HOUR_MS;
-/// Dates count from a Thursday.
-const SINCE_MONDAY_MS: u64 = 3 * DAY_MS;
-
-/// A snapshot stays if any rule keeps it. Periods are in UTC, and count only if they have one.
+/// A snapshot stays if any rule keeps it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeepPolicy {
     /// The number of the newest snapshots. One always stays.
     pub last: usize,
-    /// The number of the last hours that keep one snapshot each.
-    pub hourly: usize,
-    /// The same for days.
-    pub daily: usize,
-    /// The same for weeks.
-    pub weekly: usize,
+    /// The last periods that keep one snapshot each.
+    pub periods: KeptPeriods,
     /// Snapshots that have arrived within this time stay, and count for no other rule.
     pub min_age_ms: u64,
 }
@@ -45,20 +37,9 @@ impl KeepPolicy {
         for least in [SnapshotCondition::Damaged, SnapshotCondition::Whole] {
             let mut counted =
                 Vec::from_iter(settled.iter().copied().filter(|it| it.condition >= least));
-            for (count, period_ms) in [
-                (self.hourly, HOUR_MS),
-                (self.daily, DAY_MS),
-                (self.weekly, 7 * DAY_MS),
-            ] {
-                let mut firsts = BTreeMap::new();
-                for snapshot in &counted {
-                    let date = snapshot.identity().date.min(snapshot.arrived);
-                    firsts
-                        .entry(date.plus_ms(SINCE_MONDAY_MS).0 / period_ms)
-                        .or_insert(&snapshot.name);
-                }
-                kept.extend(firsts.into_values().rev().take(count));
-            }
+            let dates = Vec::from_iter(counted.iter().map(|it| it.identity().date.min(it.arrived)));
+            let firsts = self.periods.select_firsts(&dates).into_iter();
+            kept.extend(firsts.map(|position| &counted[position].name));
             counted.sort_by_key(|it| it.rank());
             kept.extend(
                 counted
@@ -79,6 +60,8 @@ pub(crate) mod tests {
     use eggs_proto::{InodeId, Name};
 
     use super::*;
+
+    const HOUR_MS: u64 = 3_600_000;
 
     /// A whole snapshot that has arrived at once.
     pub(crate) fn made_at(name: &str, ms: u64) -> SnapshotSummary {
@@ -113,12 +96,15 @@ pub(crate) mod tests {
         ];
         let mut all = hours.map(|(name, hour)| made_at(name, hour * HOUR_MS));
         let expired =
-            |all: &[SnapshotSummary], [last, hourly, daily, weekly]: [usize; 4], min_hours| {
+            |all: &[SnapshotSummary], [last, hourly, daily, weekly]: [u16; 4], min_hours| {
                 let keep = KeepPolicy {
-                    last,
-                    hourly,
-                    daily,
-                    weekly,
+                    last: last.into(),
+                    periods: KeptPeriods {
+                        hourly,
+                        daily,
+                        weekly,
+                        monthly: 0,
+                    },
                     min_age_ms: min_hours * HOUR_MS,
                 };
                 String::from_iter(

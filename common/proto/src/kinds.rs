@@ -28,7 +28,7 @@ kinds! {
     VisitGarbage FilesOnDisk Usage Walk GetXattr ListXattrs Fsck Tree
     FsckTrees TestLock Owners ListSorted VisitVersionDirectories Catalog VisitCatalogs VisitSnapshots
     DescribeFrozen ListFrozen HeldSpace
-    Subdirectories ListImages HoldingFiles Settings Policies Forms
+    Subdirectories ListImages HoldingFiles Settings Policies Forms QueuedVersions Schedule
 }
 
 kinds! {
@@ -39,7 +39,7 @@ kinds! {
 kinds! {
     MetaRequest:
     Replicas Transfer Change Standing Barrier Pin Piece Unpin Restore Digest DigestOf Space
-    Recovery Capture Refresh
+    Recovery Capture Refresh TrackChanges ChangesSince
 }
 
 kinds! {

@@ -59,8 +59,9 @@ pub const LEVELS: &[LevelChange] = &[
     },
     LevelChange {
         version: "0.4.0",
-        adds: "erasure codes for small clusters, and shards that clear set-id bits, protect the \
-               settings of directories, and hold replacements back for conditional requests",
+        adds: "erasure codes for small clusters; backups, restarts and collection that cost what \
+               has changed; and shards that clear set-id bits, protect the settings of \
+               directories, and hold replacements back for conditional requests",
     },
 ];
 
@@ -116,6 +117,33 @@ pub const LEASED_RANGES: Feature = Feature {
 /// A mount keeps the locks that its programs have ended, until another host wants them (ADR 128).
 pub const RECALLED_LOCKS: Feature = Feature {
     name: "recalled locks",
+    since: FeatureLevel(2),
+};
+
+/// A server tells a backup which rows have changed since an earlier one, and an image needs no
+/// digests of whole tables (ADR 130).
+pub const TRACKED_CHANGES: Feature = Feature {
+    name: "tracked changes",
+    since: FeatureLevel(2),
+};
+
+/// A disk keeps a list of the blocks in its packs, so that it need not read them at its start
+/// (ADR 131).
+pub const PACK_LISTS: Feature = Feature {
+    name: "lists of packs",
+    since: FeatureLevel(2),
+};
+
+/// A directory keeps many old versions in the order of their removal, and the entries of its
+/// snapshots by their first and last snapshot (ADR 132).
+pub const COLLECTION_QUEUES: Feature = Feature {
+    name: "queues for collection",
+    since: FeatureLevel(2),
+};
+
+/// A schedule keeps hourly, daily, weekly and monthly snapshots.
+pub const THINNED_SCHEDULES: Feature = Feature {
+    name: "thinned schedules",
     since: FeatureLevel(2),
 };
 

@@ -16,6 +16,7 @@ mod acl;
 pub mod activity;
 mod attributes;
 mod capability;
+pub mod changed_rows;
 mod checksum;
 pub mod clock;
 pub mod conversion;
@@ -87,9 +88,10 @@ pub use identity::{
 pub use ids::*;
 pub use inode::{InodeId, InodeKind, NotAnInodeId};
 pub use level::{
-    CLEARED_PRIVILEGES, Feature, FeatureLevel, HOLDS_OF_IDENTITIES, INHERITANCE_WITH_ACL,
-    KEPT_SETTINGS, LEASED_RANGES, LEVELED_COMMANDS, LEVELS, LevelChange, LevelRange,
-    RECALLED_LOCKS, SHARED_DOMAINS, SHARED_TURNS,
+    CLEARED_PRIVILEGES, COLLECTION_QUEUES, Feature, FeatureLevel, HOLDS_OF_IDENTITIES,
+    INHERITANCE_WITH_ACL, KEPT_SETTINGS, LEASED_RANGES, LEVELED_COMMANDS, LEVELS, LevelChange,
+    LevelRange, PACK_LISTS, RECALLED_LOCKS, SHARED_DOMAINS, SHARED_TURNS, THINNED_SCHEDULES,
+    TRACKED_CHANGES,
 };
 pub use limits::*;
 pub use map::{ClusterMap, DiskInfo, DiskState, GroupInfo, NodeInfo};

@@ -4,8 +4,10 @@
 //! the same queries as other inodes. The directory whose tree was recorded lists its snapshots in a
 //! *catalog*, which clients see as the hidden directory `.snapshots`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +38,12 @@ pub const SNAPSHOT_HOLDS_MAX: usize = 16;
 pub const IDENTITY_HOLDS_MAX: usize = 4;
 /// The first 16 bits of the holder of an identity.
 const IDENTITY_MARK: u64 = 0xffff;
+const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
+/// Dates count from a Thursday.
+const DAYS_SINCE_MONDAY: u64 = 3;
+/// RFC 3339 has no later year.
+const YEAR_9999_MS: u64 = 253_370_764_800_000;
 
 impl Name {
     pub fn is_catalog(&self) -> bool {
@@ -268,6 +276,78 @@ pub struct SnapshotSchedule {
     pub keep: u32,
 }
 
+/// For how many of the last hours, days, weeks and months the first snapshot stays. Periods are in
+/// UTC, and count only if they have a snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptPeriods {
+    pub hourly: u16,
+    pub daily: u16,
+    pub weekly: u16,
+    pub monthly: u16,
+}
+
+impl KeptPeriods {
+    /// Takes the dates of snapshots in the order of their arrival. Returns the positions of those
+    /// that stand for a period. Weeks begin on Monday.
+    pub fn select_firsts(self, dates: &[Time]) -> BTreeSet<usize> {
+        let hour_of: fn(Time) -> u64 = |date| date.0 / HOUR_MS;
+        let rules = [
+            (self.hourly, hour_of),
+            (self.daily, |date| date.0 / DAY_MS),
+            (self.weekly, |date| {
+                (date.0 / DAY_MS + DAYS_SINCE_MONDAY) / 7
+            }),
+            (self.monthly, month_of),
+        ];
+        let mut kept = BTreeSet::new();
+        for (count, period_of) in rules {
+            let mut firsts = BTreeMap::new();
+            for (position, date) in dates.iter().enumerate() {
+                firsts.entry(period_of(*date)).or_insert(position);
+            }
+            kept.extend(firsts.into_values().rev().take(count.into()));
+        }
+        kept
+    }
+}
+
+/// The year and month of a date, such as 202701.
+fn month_of(date: Time) -> u64 {
+    let time = UNIX_EPOCH + Duration::from_millis(date.0.min(YEAR_9999_MS));
+    let text = humantime::format_rfc3339_seconds(time).to_string();
+    let digits = text.chars().filter_map(|it| it.to_digit(10)).take(6);
+    digits.fold(0, |month, digit| 10 * month + u64::from(digit))
+}
+
+/// A schedule, and the older snapshots that it keeps beside its newest ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ThinnedSchedule {
+    pub schedule: SnapshotSchedule,
+    pub periods: KeptPeriods,
+}
+
+impl ThinnedSchedule {
+    /// Returns true if its period is long enough, and a catalog has room for all that it keeps.
+    pub fn is_valid(&self) -> bool {
+        let KeptPeriods {
+            hourly,
+            daily,
+            weekly,
+            monthly,
+        } = self.periods;
+        let older: u64 = [hourly, daily, weekly, monthly].map(u64::from).iter().sum();
+        let SnapshotSchedule { every_ms, keep } = self.schedule;
+        every_ms >= SCHEDULE_MS_MIN && keep > 0 && older + u64::from(keep) < SNAPSHOTS_MAX as u64
+    }
+}
+
+impl From<SnapshotSchedule> for ThinnedSchedule {
+    fn from(schedule: SnapshotSchedule) -> Self {
+        let periods = KeptPeriods::default();
+        Self { schedule, periods }
+    }
+}
+
 /// The snapshots of one directory.
 ///
 /// **Invariant:** the snapshots are in the order of their ids, and only the last one may be
@@ -323,6 +403,18 @@ impl SnapshotCatalog {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn months_follow_the_calendar() {
+        // Each day from 2027-12-30 to 2028-03-02, and a date beyond all calendars.
+        let days = (21_182..=21_245).map(|day| Time(day * DAY_MS));
+        let dates = Vec::from_iter(days.chain([Time(u64::MAX)]));
+        let periods = KeptPeriods {
+            monthly: 4,
+            ..KeptPeriods::default()
+        };
+        assert_eq!(periods.select_firsts(&dates), [2, 33, 62, 64].into());
+    }
 
     #[test]
     fn digest_round_trips_as_a_name() {

@@ -55,7 +55,8 @@ fn repair(cluster: &ModelCluster, limit: u64) -> [f64; 2] {
             queues: Default::default(),
         };
         let mut memory = eggs_gc::RepairMemory::default();
-        let mut pass = async || eggs_gc::repair_pass(&collector, Duration::ZERO, &mut memory).await;
+        let mut pass =
+            async || eggs_gc::repair_pass(&collector, Duration::ZERO, &mut memory, &|_| {}).await;
         while pass().await.blocks > 0 {}
     };
     let (clock, [single, double]) = (&cluster.clock, &cluster.damaged);

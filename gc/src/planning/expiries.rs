@@ -18,7 +18,7 @@ const DIRECTORIES_MAX: usize = if cfg!(test) { 64 } else { 1 << 16 };
 /// Programs move directories all the time, and rarely to another policy.
 const REST_MS_PER_DIRECTORY: u64 = 100;
 /// A shard whose old versions have changed is walked this often, in case its journal is damaged.
-const WALK_MS_MAX: u64 = 86_400_000;
+pub(super) const WALK_MS_MAX: u64 = 86_400_000;
 /// The collector returns to waiting directories after this time, even if no shard has changed.
 const WAITING_MS_MAX: u64 = 300_000;
 

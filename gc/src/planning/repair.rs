@@ -136,6 +136,17 @@ pub struct LostDisks {
     pub leaving: BTreeSet<DiskId>,
 }
 
+/// The order in which extents are repaired.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RepairRank {
+    /// It has lost blocks on several disks.
+    Endangered,
+    /// It has lost blocks on one disk, and survives so many further losses.
+    Margin(u8),
+    /// It has blocks on a drained disk.
+    Leaving,
+}
+
 impl LostDisks {
     /// The disks that are [`abandoned_disks`], and those of missing blocks.
     pub fn from_map(map: &ClusterMap, grace: Duration) -> Self {
@@ -166,14 +177,18 @@ impl LostDisks {
             .collect()
     }
 
-    /// The first disk with lost blocks of an extent, the most urgent one. Shards list a file
-    /// under each of its disks.
-    pub fn most_urgent(&self, extent: &Extent, lost: &[u8]) -> Option<DiskId> {
-        repair_lists(extent, lost).min_by_key(|disk_id| (self.leaving.contains(disk_id), *disk_id))
+    /// How urgent the repair of an extent is. `None` if it has lost no block.
+    pub fn rank(&self, map: &ClusterMap, extent: &Extent, lost: &[u8]) -> Option<RepairRank> {
+        match self.margin(map, extent) {
+            _ if lost.is_empty() => None,
+            Some(_) if self.is_on_several(extent, lost) => Some(RepairRank::Endangered),
+            Some(margin) => Some(RepairRank::Margin(margin)),
+            None => Some(RepairRank::Leaving),
+        }
     }
 
     /// How many more failure domains an extent can lose. `None` if it has lost no block.
-    pub fn margin(&self, map: &ClusterMap, extent: &Extent) -> Option<u8> {
+    fn margin(&self, map: &ClusterMap, extent: &Extent) -> Option<u8> {
         let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
             return None;
         };
@@ -186,7 +201,7 @@ impl LostDisks {
     }
 
     /// Returns true if an extent lost blocks on several disks that are gone.
-    pub fn is_on_several(&self, extent: &Extent, lost: &[u8]) -> bool {
+    fn is_on_several(&self, extent: &Extent, lost: &[u8]) -> bool {
         let gone = repair_lists(extent, lost).filter(|disk_id| self.gone.contains(disk_id));
         gone.collect::<BTreeSet<_>>().len() > 1
     }
@@ -402,16 +417,16 @@ mod tests {
         assert_eq!(lost.leaving, [DiskId(2)].into());
         let seen = |extent: &Extent| {
             let blocks = lost.blocks_of(extent);
-            let several = lost.is_on_several(extent, &blocks);
-            (lost.most_urgent(extent, &blocks), several, blocks)
+            (lost.rank(&map, extent, &blocks), blocks)
         };
-        assert_eq!(seen(&extent), (Some(third), false, vec![1, 2]));
+        assert!(matches!(seen(&extent).0, Some(RepairRank::Margin(_))));
+        assert_eq!(seen(&extent).1, [1, 2]);
         if let ExtentBody::Blocks { blocks, .. } = &mut extent.body {
             blocks[0].state = BlockState::Missing;
         }
-        assert_eq!(seen(&extent), (Some(nowhere), true, vec![0, 1, 2]));
+        assert_eq!(seen(&extent), (Some(RepairRank::Endangered), vec![0, 1, 2]));
         extent.body = ExtentBody::Hole;
-        assert_eq!(seen(&extent), (None, false, vec![]));
+        assert_eq!(seen(&extent), (None, vec![]));
     }
 
     #[test]

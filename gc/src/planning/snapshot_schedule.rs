@@ -2,7 +2,9 @@
 //!
 //! **Invariant:** a schedule counts and deletes only the snapshots that a schedule has made.
 
-use eggs_proto::snapshot::{SnapshotCatalog, SnapshotId, SnapshotInfo, SnapshotOrigin};
+use eggs_proto::snapshot::{
+    SnapshotCatalog, SnapshotId, SnapshotInfo, SnapshotOrigin, SnapshotSchedule, ThinnedSchedule,
+};
 use eggs_proto::{Name, Time};
 use jiff::Timestamp;
 
@@ -35,26 +37,33 @@ pub enum ScheduleStep {
 }
 
 impl SchedulePlan {
-    /// Returns `None` if the directory has no schedule.
-    pub fn new(catalog: &SnapshotCatalog, now: Time) -> Option<Self> {
-        let schedule = catalog.schedule?;
+    pub fn new(catalog: &SnapshotCatalog, thinned: ThinnedSchedule, now: Time) -> Self {
+        let ThinnedSchedule { schedule, periods } = thinned;
         let all: Vec<&SnapshotInfo> = scheduled(catalog).collect();
-        let (surplus, kept) = all.split_at(all.len().saturating_sub(schedule.keep as usize));
+        let firsts = periods.select_firsts(&Vec::from_iter(all.iter().map(|info| info.created)));
+        let newest_from = all.len().saturating_sub(schedule.keep as usize);
+        let (mut kept, mut surplus) = (Vec::new(), Vec::new());
+        for (position, info) in all.iter().enumerate() {
+            match position >= newest_from || firsts.contains(&position) {
+                true => kept.push(info),
+                false => surplus.push(info.id),
+            }
+        }
         let age_ms = all.last().map(|last| now.ms_since(last.created_steady));
         let lag_ms = age_ms.filter(|age_ms| *age_ms < schedule.every_ms);
         let is_busy = catalog.snapshots.iter().any(|info| !info.is_published());
         let undigested = kept.iter().rfind(|info| info.digest.is_none());
-        Some(Self {
+        Self {
             step: match lag_ms {
                 Some(lag_ms) => ScheduleStep::Wait(schedule.every_ms - lag_ms),
                 None if is_busy => ScheduleStep::Wait(BUSY_MS),
                 None => ScheduleStep::Take,
             },
-            surplus: surplus.iter().map(|info| info.id).collect(),
+            surplus,
             undigested: undigested.map(|info| info.id),
             lag_ms,
             allowed_lag_ms: (schedule.every_ms.saturating_mul(2)).saturating_add(GRACE_MS),
-        })
+        }
     }
 }
 
@@ -67,8 +76,9 @@ fn scheduled(catalog: &SnapshotCatalog) -> impl DoubleEndedIterator<Item = &Snap
 /// schedule is gone. A catalog has one unfinished snapshot at most, so no other one can appear
 /// between this check and the publication.
 pub fn is_double(catalog: &SnapshotCatalog, recorded: &SnapshotInfo) -> bool {
-    let plan = SchedulePlan::new(catalog, recorded.created_steady);
-    plan.is_none_or(|plan| plan.lag_ms.is_some())
+    let plan =
+        |it: SnapshotSchedule| SchedulePlan::new(catalog, it.into(), recorded.created_steady);
+    catalog.schedule.is_none_or(|it| plan(it).lag_ms.is_some())
 }
 
 /// The name of a snapshot with this date, such as `2026-12-29T09-45-00Z`. It has no colons, which
@@ -84,7 +94,7 @@ pub fn scheduled_name(date: Time) -> Name {
 mod tests {
     use SnapshotOrigin::{Mirror, Request, Schedule};
     use eggs_proto::snapshot::{
-        MerkleDigest, SnapshotIdentity, SnapshotLineage, SnapshotSchedule, SnapshotStage,
+        KeptPeriods, MerkleDigest, SnapshotIdentity, SnapshotLineage, SnapshotStage,
     };
     use eggs_proto::{InodeId, InodeKind, ShardId};
 
@@ -110,7 +120,7 @@ mod tests {
             name: scheduled_name(Time(steady)),
             origin,
             stage: SnapshotStage::Published,
-            created: Time(u64::MAX - steady), // dates play no part
+            created: Time(u64::MAX - steady), // only periods go by dates
             created_steady: Time(steady),
             sums: Default::default(),
             digest: None,
@@ -134,7 +144,8 @@ mod tests {
     fn snapshot_is_due_one_period_after_the_last_scheduled_one() {
         let mut known = catalog(&[(Schedule, 1_000), (Request, 4_000), (Mirror, 5_000)]);
         let next = |catalog: &SnapshotCatalog, now| {
-            SchedulePlan::new(catalog, Time(now)).map(|plan| (plan.step, plan.lag_ms))
+            let plan = SchedulePlan::new(catalog, catalog.schedule?.into(), Time(now));
+            Some((plan.step, plan.lag_ms))
         };
         assert_eq!(next(&catalog(&[]), 0), Some((ScheduleStep::Take, None)));
         let early = Some((ScheduleStep::Wait(1), Some(4_999)));
@@ -143,8 +154,6 @@ mod tests {
         known.snapshots[2].stage = SnapshotStage::Recording { deadline: Time(0) };
         let busy = Some((ScheduleStep::Wait(BUSY_MS), None));
         assert_eq!(next(&known, 6_000), busy);
-        known.schedule = None;
-        assert_eq!(next(&known, 6_000), None);
     }
 
     #[test]
@@ -153,9 +162,41 @@ mod tests {
         let mut known = catalog(&Vec::from_iter(origins.into_iter().zip(0..)));
         known.snapshots[4].digest = Some(MerkleDigest([1; 32]));
         known.snapshots[5].stage = SnapshotStage::Recording { deadline: Time(9) };
-        let plan = SchedulePlan::new(&known, Time(6)).unwrap();
+        let plan = SchedulePlan::new(&known, known.schedule.unwrap().into(), Time(6));
         assert_eq!(plan.surplus, [known.snapshots[1].id]);
         assert_eq!(plan.undigested, Some(known.snapshots[3].id));
+    }
+
+    #[test]
+    fn a_year_of_hourly_snapshots_thins_out() {
+        const HOUR_MS: u64 = 3_600_000;
+        let mut known = catalog(&[]);
+        let schedule = ThinnedSchedule {
+            schedule: known.schedule.unwrap(),
+            periods: KeptPeriods {
+                hourly: 3,
+                daily: 2,
+                weekly: 2,
+                monthly: 3,
+            },
+        };
+        for hour in 0..365 * 24 {
+            let created = Time(hour * HOUR_MS);
+            known.snapshots.push(SnapshotInfo {
+                created,
+                ..snapshot(Schedule, created.0)
+            });
+            let plan = SchedulePlan::new(&known, schedule, created);
+            known.snapshots.retain(|it| !plan.surplus.contains(&it.id));
+        }
+        let left = known
+            .snapshots
+            .iter()
+            .map(|it| it.name.to_string()[5..13].to_owned());
+        assert_eq!(
+            Vec::from_iter(left).join(" "),
+            "10-01T00 11-01T00 12-01T00 12-21T00 12-28T00 12-30T00 12-31T00 12-31T21 12-31T22 12-31T23"
+        );
     }
 
     #[test]

@@ -35,12 +35,50 @@ pub struct DueVersion {
     pub steps: CollectSteps,
 }
 
-/// Decides about the old versions of one directory.
+/// When the old versions of one directory expire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ExpiryRule {
+    /// The effective policy of the directory.
+    pub policy: RetentionPolicy,
+    /// Each old version stays for at least this time, under any policy.
+    pub locked_ms: u64,
+}
+
+impl ExpiryRule {
+    /// When an old version with so many newer versions is due; `None` for never.
+    pub fn kept_until(&self, version: &OldVersion, newer: u32) -> Option<Time> {
+        if version.collecting {
+            return Some(Time(0));
+        } else if self.policy.versioned && version.kind != VersionKind::Discarded {
+            return None;
+        }
+        let crowded = self.policy.keep_versions.is_some_and(|keep| newer >= keep);
+        let by_policy = if crowded { 0 } else { self.policy.keep_ms? };
+        Some(
+            version
+                .removed_steady
+                .plus_ms(by_policy.max(self.locked_ms)),
+        )
+    }
+
+    /// Returns true if an old version may expire because of the other ones of its name.
+    pub fn counts_versions(&self) -> bool {
+        self.policy.keep_versions.is_some_and(|keep| keep > 0)
+    }
+}
+
+impl DueVersion {
+    pub fn new(dir: InodeId, version: OldVersion) -> Self {
+        let steps = steps_for(dir, &version);
+        Self { version, steps }
+    }
+}
+
+/// Decides about the old versions of one directory, or of some of its names.
 #[derive(Debug)]
 pub struct VersionPlan {
     dir: InodeId,
-    policy: RetentionPolicy,
-    locked_ms: Option<u64>,
+    rule: ExpiryRule,
     now: Time,
     /// Old versions of the current name, oldest first.
     versions: Vec<OldVersion>,
@@ -49,13 +87,11 @@ pub struct VersionPlan {
 }
 
 impl VersionPlan {
-    /// Creates a plan. `policy` is the directory's effective policy, and `now` is the steady time
-    /// of its shard.
-    pub fn new(dir: InodeId, policy: RetentionPolicy, now: Time) -> Self {
+    /// Creates a plan. `now` is the steady time of the directory's shard.
+    pub const fn new(dir: InodeId, rule: ExpiryRule, now: Time) -> Self {
         Self {
             dir,
-            policy,
-            locked_ms: None,
+            rule,
             now,
             versions: Vec::new(),
             due: Vec::new(),
@@ -89,40 +125,16 @@ impl VersionPlan {
         self.next_due
     }
 
-    /// Keeps each old version for at least this time, under any policy.
-    #[must_use]
-    pub const fn locked_for(mut self, locked_ms: Option<u64>) -> Self {
-        self.locked_ms = locked_ms;
-        self
-    }
-
-    /// When an old version with so many newer versions is due; `None` for never.
-    fn kept_until(&self, version: &OldVersion, newer: u32) -> Option<Time> {
-        if self.policy.versioned && version.kind != VersionKind::Discarded {
-            return None;
-        }
-        let after = |ms| version.removed_steady.plus_ms(ms);
-        let crowded = self.policy.keep_versions.is_some_and(|keep| newer >= keep);
-        let by_policy = if crowded {
-            Time(0)
-        } else {
-            after(self.policy.keep_ms?)
-        };
-        Some(by_policy.max(self.locked_ms.map_or(Time(0), after)))
-    }
-
     fn close_name(&mut self) {
         let mut newer = 0u32;
         let first = self.due.len();
         for version in std::mem::take(&mut self.versions).into_iter().rev() {
-            let until = self.kept_until(&version, newer);
+            let until = self.rule.kept_until(&version, newer);
             if version.owned && version.kind == VersionKind::Version {
                 newer = newer.saturating_add(1);
             }
-            let expired = until.is_some_and(|until| self.now >= until);
-            if expired || version.collecting {
-                let steps = steps_for(self.dir, &version);
-                self.due.push(DueVersion { version, steps });
+            if until.is_some_and(|until| self.now >= until) {
+                self.due.push(DueVersion::new(self.dir, version));
             } else {
                 self.next_due = earliest(self.next_due, until);
             }
@@ -176,7 +188,14 @@ mod tests {
     }
 
     fn plan(policy: RetentionPolicy, versions: &[OldVersion]) -> (Vec<DueVersion>, Option<Time>) {
-        let mut plan = VersionPlan::new(DIR, policy, NOW);
+        let mut plan = VersionPlan::new(
+            DIR,
+            ExpiryRule {
+                policy,
+                locked_ms: 0,
+            },
+            NOW,
+        );
         versions
             .iter()
             .cloned()
@@ -231,7 +250,14 @@ mod tests {
     #[test]
     fn a_lock_outlasts_both_bounds() {
         for policy in [policy(Some(0), None), policy(None, Some(0))] {
-            let mut plan = VersionPlan::new(DIR, policy, NOW).locked_for(Some(1000));
+            let mut plan = VersionPlan::new(
+                DIR,
+                ExpiryRule {
+                    policy,
+                    locked_ms: 1000,
+                },
+                NOW,
+            );
             plan.push(version("a", 1, 9_000));
             plan.push(version("a", 2, 9_001));
             plan.finish();
@@ -344,7 +370,7 @@ mod tests {
                 ..version(&"x".repeat(name + 1), *created, *removed)
             }).collect();
             let policy = policy(keep_ms, keep_versions);
-            let mut plan = VersionPlan::new(DIR, policy, NOW);
+            let mut plan = VersionPlan::new(DIR, ExpiryRule { policy, locked_ms: 0 }, NOW);
             let mut found = Vec::new();
             for page in all.chunks(step) {
                 page.iter().cloned().for_each(|version| plan.push(version));
@@ -357,7 +383,7 @@ mod tests {
                     other.owned && other.key.name == version.key.name && other.key.created > version.key.created
                 });
                 let crowded = keep_versions.is_some_and(|keep| newer.count() >= keep as usize);
-                crowded || keep_ms.is_some_and(|keep| version.removed.0 + keep <= NOW.0)
+                (crowded && version.removed <= NOW) || keep_ms.is_some_and(|keep| version.removed.0 + keep <= NOW.0)
             }).collect();
             prop_assert_eq!(found.iter().map(|due| &due.version).collect::<Vec<_>>(), expected);
             prop_assert!(plan.next_due().is_none_or(|next| next > NOW));

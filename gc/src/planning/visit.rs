@@ -2,10 +2,12 @@
 //!
 //! Reading a shard's counters costs one small query. They say whether further ones are needed.
 
-use eggs_proto::shard::{ChangeCounts, Usage};
-use eggs_proto::{BlockId, FileTime, Time};
+use std::collections::BTreeMap;
 
-use super::{ExpiryIndex, SnapshotMemory};
+use eggs_proto::shard::{ChangeCounts, Usage};
+use eggs_proto::{BlockId, FileTime, InodeId, Time};
+
+use super::{CrowdingCursor, ExpiryIndex, SnapshotMemory};
 
 /// The collector logs the steady time of a shard with deadlines if it lags by more milliseconds.
 const UNLOGGED_MS_MAX: u64 = 300_000;
@@ -19,6 +21,8 @@ pub struct ShardMemory {
     pub counts: ChangeCounts,
     /// When the old versions of its directories expire.
     pub expiries: ExpiryIndex,
+    /// The directories with many old versions whose policy counts them.
+    pub crowding: BTreeMap<InodeId, CrowdingCursor>,
     /// Deadline of the next transient file.
     pub next_transient: Option<Time>,
     /// Whether the last visit left work that needs no further change of the shard.

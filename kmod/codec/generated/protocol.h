@@ -461,6 +461,8 @@ enum {
 	wire_shard_query_is_settings = 32,
 	wire_shard_query_is_policies = 33,
 	wire_shard_query_is_forms = 34,
+	wire_shard_query_is_queued_versions = 35,
+	wire_shard_query_is_schedule = 36,
 };
 
 struct wire_shard_query {
@@ -1131,6 +1133,8 @@ enum {
 	wire_shard_change_is_delegate = 77,
 	wire_shard_change_is_preallocate = 78,
 	wire_shard_change_is_restart_extent = 79,
+	wire_shard_change_is_queue_versions = 80,
+	wire_shard_change_is_schedule_thinned = 81,
 };
 
 struct wire_shard_change {
@@ -1843,6 +1847,7 @@ enum {
 	wire_shard_reply_is_settled = 51,
 	wire_shard_reply_is_settings = 52,
 	wire_shard_reply_is_forms = 53,
+	wire_shard_reply_is_schedule = 54,
 };
 
 struct wire_shard_reply {

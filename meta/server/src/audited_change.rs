@@ -83,6 +83,7 @@ impl AuditedChange {
             C::ClearPolicy(change) => of_inode("clearpolicy", change.dir),
             C::BeginSnapshot(snapshot) => named("snapshot", snapshot.tree, &[&snapshot.name]),
             C::ScheduleSnapshots(change) => of_inode("schedule", change.tree),
+            C::ScheduleThinned(change) => of_inode("schedule", change.tree),
             C::UpdateSnapshot(change) => {
                 of_inode("deletesnapshot", change.snapshot.tree).filter(|_| {
                     matches!(

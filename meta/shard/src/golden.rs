@@ -1,7 +1,7 @@
 //! Pins the stored form of a whole shard.
 //!
-//! A changed record gets a new form. Copy `form-1` to the next number, pin that one, and read all
-//! others here.
+//! A changed record gets a new form. Copy the newest one to the next number, pin that one, and read
+//! all others here.
 
 use eggs_machine::golden::{dump, load};
 use eggs_proto::cdc::EntryName;
@@ -14,6 +14,7 @@ use eggs_proto::shard::{
     ReserveName, SetLocks, SetPolicy, SetXattr, SettleDirectory, ShardChange, ShardReply,
     ShareExtents, UnlinkFile,
 };
+use eggs_proto::snapshot::{SnapshotSchedule, ThinnedSchedule};
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
     InlinePolicy, InodeId, InodeKind, Policy, REPLY_MS, ShardId, StripePolicy, Time, TransactionId,
@@ -52,6 +53,7 @@ fn everything() -> Bench {
     versions(&mut bench);
     directories(&mut bench);
     locks(&mut bench);
+    queues_and_periods(&mut bench);
     let fix = ShardChange::Fix(RECOUNT);
     let counting = Ok(ShardReply::Progress(JobProgress { finished: false }));
     assert_eq!(bench.serve(fix), counting);
@@ -63,6 +65,21 @@ fn snapshots(bench: &mut Bench) {
     bench.snapshot("first");
     bench.purge("held");
     bench.snapshot("second");
+}
+
+fn queues_and_periods(bench: &mut Bench) {
+    bench
+        .serve(eggs_proto::shard::QueueVersions { dir: ROOT })
+        .unwrap();
+    let (every_ms, keep) = (60_000, 2);
+    let mut schedule = ThinnedSchedule::from(SnapshotSchedule { every_ms, keep });
+    schedule.periods.daily = 3;
+    bench
+        .serve(eggs_proto::shard::ScheduleThinned {
+            tree: ROOT,
+            schedule,
+        })
+        .unwrap();
 }
 
 fn files(bench: &mut Bench) {
@@ -283,7 +300,7 @@ fn release(bench: &mut Bench, text: &str, action: ReleaseAction, transaction: Tr
 #[test]
 fn the_bytes_of_a_state_are_pinned() {
     let state = everything().store;
-    expect_file!["../../../golden/form-1/shard.txt"].assert_eq(&dump(&state));
+    expect_file!["../../../golden/form-2/shard.txt"].assert_eq(&dump(&state));
     assert_eq!(load(&dump(&state)), state);
     assert_eq!(check(SHARD, &state).unwrap(), []);
 }
@@ -291,8 +308,13 @@ fn the_bytes_of_a_state_are_pinned() {
 /// A retry gets the first reply, the running recount continues, and all records can be changed.
 #[test]
 fn stored_state_loads_and_accepts_changes() {
+    continue_from(include_str!("../../../golden/form-1/shard.txt"));
+    continue_from(include_str!("../../../golden/form-2/shard.txt"));
+}
+
+fn continue_from(state: &str) {
     let mut bench = everything();
-    bench.store = load(include_str!("../../../golden/form-1/shard.txt"));
+    bench.store = load(state);
     let (before, now) = (bench.store.clone(), bench.now);
     let again = ShardCommand {
         origin: PeerRole::Server,

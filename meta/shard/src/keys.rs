@@ -29,6 +29,8 @@
 //! | forwards | a fresh block number | [`ForwardRecord`](crate::state::ForwardRecord) |
 //! | names | directory, 0, name, and `/` for a directory | empty |
 //! | names | directory, 1, name, 0, created | empty |
+//! | names | directory, 2 | the key of the next old version to be queued; empty if all are |
+//! | names | directory, 3 + queue, time, name, 0, created | empty |
 //! | snapshots | see `keys/snapshot.rs` | |
 //!
 //! **Invariant:** a key parses to the values that it was built from, and no two values share a key.
@@ -38,7 +40,7 @@
 pub(crate) mod snapshot;
 
 use eggs_machine::{Fault, Table, TableSpec};
-use eggs_proto::shard::VersionKey;
+use eggs_proto::shard::{VersionKey, VersionQueue};
 use eggs_proto::{BlockId, DiskId, InodeId, Name, NameHash, ReferenceId, Time, XattrName};
 
 /// Counters of the whole shard.
@@ -73,7 +75,8 @@ pub const LOCKS: Table = Table(32);
 pub const DRAFTS: Table = Table(33);
 /// Forwards that are not yet stored on disks.
 pub const FORWARDS: Table = Table(34);
-/// Index of dentries and old versions in the order of their names.
+/// Index of dentries and old versions in the order of their names, and of old versions in the order
+/// of their removal.
 pub const NAMES: Table = Table(35);
 pub const DELEGATIONS: Table = Table(36);
 /// The directories whose old versions have changed last.
@@ -185,6 +188,32 @@ pub fn name_position(dir: InodeId, section: NameSection, bound: &[u8]) -> Vec<u8
     [&inode(dir)[..], &[section as u8], bound].concat()
 }
 
+/// Key of the row in [`NAMES`] that says how far the queues of a directory are filled.
+pub fn queue_head(dir: InodeId) -> Vec<u8> {
+    [&inode(dir)[..], &[2]].concat()
+}
+
+/// The prefix of the rows of a queue in [`NAMES`].
+pub fn queue(dir: InodeId, queue: VersionQueue) -> Vec<u8> {
+    let section = match queue {
+        VersionQueue::Ending => 3,
+        VersionQueue::Kept => 4,
+    };
+    [&inode(dir)[..], &[section]].concat()
+}
+
+/// Key of an old version in a queue. Without one, it is the smallest key with this time.
+pub fn queue_row(dir: InodeId, place: (VersionQueue, Time), key: Option<&VersionKey>) -> Vec<u8> {
+    let mut bytes = queue(dir, place.0);
+    bytes.extend_from_slice(&place.1.0.to_be_bytes());
+    if let Some(key) = key {
+        bytes.extend_from_slice(key.name.as_bytes());
+        bytes.push(0);
+        bytes.extend_from_slice(&key.created.0.to_be_bytes());
+    }
+    bytes
+}
+
 pub fn extent(file: InodeId, offset: u64) -> [u8; 16] {
     encode_pair(file.get(), offset)
 }
@@ -293,6 +322,24 @@ pub fn parse_name_row(key: &[u8]) -> Option<(InodeId, Name, NameRow)> {
     };
     let dir = InodeId::try_from(u64::from_be_bytes(*dir)).ok()?;
     Some((dir, Name::new(name).ok()?, row))
+}
+
+/// Reads the directory of a [`queue_head`], or the directory and old version of a [`queue_row`].
+pub fn parse_queue_row(key: &[u8]) -> Option<(InodeId, Option<VersionKey>)> {
+    let (dir, rest) = key.split_first_chunk::<8>()?;
+    let dir = InodeId::try_from(u64::from_be_bytes(*dir)).ok()?;
+    let (front, created) = match rest {
+        [2] => return Some((dir, None)),
+        [3 | 4, rest @ ..] => rest.get(8..)?.split_last_chunk::<8>()?,
+        _ => return None,
+    };
+    let name = Name::new(front.strip_suffix(&[0])?).ok()?;
+    let key = VersionKey {
+        hash: name.hash_in(dir),
+        name,
+        created: Time(u64::from_be_bytes(*created)),
+    };
+    Some((dir, Some(key)))
 }
 
 /// Reads [`extent`].
@@ -478,6 +525,25 @@ mod tests {
             assert_eq!(parse_name_row(&key), Some((DIR, name.clone(), row)));
         }
         assert_eq!(parse_name_row(&inode(DIR)), None);
+    }
+
+    #[test]
+    fn rows_of_queues_are_pinned_and_parse() {
+        let name = Name::new(*b"abc").unwrap();
+        let key = VersionKey {
+            hash: name.hash_in(DIR),
+            name,
+            created: Time(9),
+        };
+        let row = queue_row(DIR, (VersionQueue::Kept, Time(5)), Some(&key));
+        check(
+            &row,
+            expect!["0008000000123407040000000000000005616263000000000000000009"],
+        );
+        check(&queue_head(DIR), expect!["000800000012340702"]);
+        assert_eq!(parse_queue_row(&row), Some((DIR, Some(key))));
+        assert_eq!(parse_queue_row(&queue_head(DIR)), Some((DIR, None)));
+        assert_eq!(parse_name_row(&row), None);
     }
 
     #[test]

@@ -71,6 +71,13 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
         Q::Versions { dir, after, limit } => {
             queries::versions::answer(read, *dir, after.as_ref(), *limit)
         }
+        Q::QueuedVersions {
+            dir,
+            queue,
+            from,
+            after,
+            limit,
+        } => queries::versions::list_queue(read, *dir, *queue, (*from, after.as_ref()), *limit),
         Q::VisitTransients { after, limit } => {
             queries::visit_transients::answer(read, *after, *limit, context.now)
         }
@@ -108,6 +115,10 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
         Q::Catalog { tree } => {
             read.directory(*tree)?;
             Ok(ShardReply::Catalog(read.catalog(*tree)?))
+        }
+        Q::Schedule { tree } => {
+            read.directory(*tree)?;
+            Ok(ShardReply::Schedule(read.schedule(*tree)?))
         }
         Q::VisitCatalogs { after, limit } => snapshots::visit::list_catalogs(read, *after, *limit),
         Q::VisitSnapshots { after } => snapshots::visit::list_snapshots(read, *after),

@@ -73,6 +73,7 @@ pub fn lock_demand(
         | server_change!()
         | C::BeginSnapshot(_)
         | C::ScheduleSnapshots(_)
+        | C::ScheduleThinned(_)
         | C::FreezeInodes(_)
         | C::RecordEntries(_)
         | C::StoreDigests(_)

@@ -63,6 +63,12 @@ async function refreshPaths(counts) {
   }
 }
 
+function describeSchedule(schedule) {
+  const periods = ["hourly", "daily", "weekly", "monthly"].filter((period) => schedule[period]);
+  const older = periods.map((period) => `, ${schedule[period]} ${period}`);
+  return `every ${span(schedule.every_ms)}, keep ${schedule.keep}${older.join("")}`;
+}
+
 const showSnapshots = table(byId("snapshot-list"), {
   keyOf: (tree) => tree.path,
   empty: "No directory has snapshots.",
@@ -70,7 +76,7 @@ const showSnapshots = table(byId("snapshot-list"), {
     ["Directory", "prose", (tree) => tree.path],
     ["Snapshots", "", (tree) => number(tree.snapshots)],
     ["Newest", "", (tree) => (tree.newest_ms === null ? "–" : moment(tree.newest_ms))],
-    ["Schedule", "wide", ({ schedule }) => (schedule ? `every ${span(schedule.every_ms)}, keep ${schedule.keep}` : "none")],
+    ["Schedule", "wide", ({ schedule }) => (schedule ? describeSchedule(schedule) : "none")],
     ["State", "", (tree) => (tree.is_behind ? badge("warn", "overdue") : badge("ok", "ok"))],
   ],
 });

@@ -16,7 +16,7 @@ use super::index::{OpenPack, PackFiles, PackWriter};
 use super::table::{ENTRY_BYTES, FIRST_PAGE, TABLE_BYTES};
 use super::{PACKED_BYTES_MAX, PackPlace};
 use crate::label::{DiskLabel, DiskLayout};
-use crate::paths::slot_of;
+use crate::paths::{BlockHash, slot_of};
 use crate::shared_sync::SharedSync;
 use crate::usage::SpaceReservation;
 use crate::write::CheckedWrite;
@@ -81,7 +81,7 @@ impl Disk {
     pub(crate) fn should_pack(&self, size: u64) -> bool {
         size <= PACKED_BYTES_MAX
             && self.packing.get() == Some(&true)
-            && self.packs.len() < self.options.packed_blocks_max
+            && self.counters.packed().blocks < self.options.packed_blocks_max as u64
     }
 
     /// Stores different blocks in packs, durably, with one flush of each pack.
@@ -114,8 +114,9 @@ impl Disk {
             self.packs
                 .places
                 .write()
-                .insert(block.order.facts.block, place);
-            self.counters.add_block(place.size());
+                .insert(BlockHash::of_block(block.order.facts.block), place);
+            self.counters
+                .add_packed([place.size()].into_iter().collect());
             Ok(())
         };
         written.into_iter().zip(blocks).map(finish).collect()
@@ -187,9 +188,13 @@ impl Disk {
     }
 
     fn forget_packed(&self, block: BlockId, place: PackPlace) {
-        self.packs.places.write().remove(&block);
+        self.packs
+            .places
+            .write()
+            .remove(&BlockHash::of_block(block));
         self.open.forget_block(block);
-        self.counters.remove_block(place.size());
+        self.counters
+            .remove_packed([place.size()].into_iter().collect());
     }
 
     fn open_pack(&self, place: PackPlace) -> io::Result<File> {

@@ -9,14 +9,21 @@ use eggs_proto::BlockId;
 use parking_lot::{Mutex, RwLock};
 
 use super::PackPlace;
+use super::list::{PackListState, UnreadPacks};
+use crate::paths::BlockHash;
 use crate::shared_sync::SharedSync;
 
 /// The packed blocks of a disk. Each takes about 30 bytes of memory.
 #[derive(Debug, Default)]
 pub(crate) struct PackIndex {
     /// No thread holds this lock while it waits for the disk.
-    pub(super) places: RwLock<BTreeMap<BlockId, PackPlace>>,
+    pub(super) places: RwLock<BTreeMap<BlockHash, PackPlace>>,
     pub(super) files: Mutex<PackFiles>,
+    /// The same holds for this lock.
+    pub(super) unread: RwLock<UnreadPacks>,
+    /// Held while one of those is read.
+    pub(super) reading: Mutex<()>,
+    pub(super) list: Mutex<PackListState>,
 }
 
 #[derive(Debug, Default)]
@@ -45,20 +52,20 @@ pub(super) struct PackWriter {
 }
 
 impl PackIndex {
-    /// Where a block lies, if it is packed.
+    /// Where a block lies, if it is in a pack that the disk has read.
     pub fn find_block(&self, block: BlockId) -> Option<PackPlace> {
-        self.places.read().get(&block).copied()
+        self.places.read().get(&BlockHash::of_block(block)).copied()
     }
 
-    pub fn len(&self) -> usize {
-        self.places.read().len()
-    }
-
-    /// Ids and sizes of at most `limit` blocks after `after`, in order.
-    pub fn list_blocks(&self, after: Option<BlockId>, limit: usize) -> Vec<(BlockId, u64)> {
+    /// At most `limit` blocks after `after`, in order.
+    pub fn list_blocks(
+        &self,
+        after: Option<BlockHash>,
+        limit: usize,
+    ) -> Vec<(BlockHash, PackPlace)> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let places = self.places.read();
         let later = places.range((from, Bound::Unbounded)).take(limit);
-        later.map(|(block, place)| (*block, place.size())).collect()
+        later.map(|(hash, place)| (*hash, *place)).collect()
     }
 }

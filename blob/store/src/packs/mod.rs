@@ -15,6 +15,7 @@
 
 mod change;
 mod index;
+mod list;
 mod recover;
 mod table;
 

@@ -1,4 +1,5 @@
-//! Reads the tables of all packs when a disk opens, and completes interrupted changes.
+//! Reads the tables of packs, and completes interrupted changes. A disk reads its newest packs when
+//! it opens, and those in its [list](super::list) afterwards, or when it needs one of their blocks.
 //!
 //! **Invariant:** a damaged or unreadable pack costs only its own blocks. A disk that takes no
 //! changes still opens.
@@ -9,15 +10,19 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use eggs_proto::PAGE_BYTES;
+use eggs_proto::{BlockId, PAGE_BYTES};
 use rustix::fs::{Advice, SeekFrom, fadvise, seek};
+use rustix::io::Errno;
 
 use super::PackPlace;
 use super::change::punch_hole;
 use super::table::{TABLE_BYTES, parse_entries};
 use crate::disk_errors::is_medium_error;
-use crate::paths::parse_pack;
-use crate::{Disk, OpenError};
+use crate::paths::{BlockHash, parse_pack};
+use crate::{Disk, OpenError, StoreError};
+
+/// The packs of one step. A cold hard disk needs about a second for them.
+const STEP_PACKS: usize = 64;
 
 /// The table of a pack. Unreadable pages are zeros.
 struct PackTable {
@@ -26,53 +31,98 @@ struct PackTable {
 }
 
 impl Disk {
-    /// Fills the index of packs, and counts their blocks.
-    pub(crate) fn load_packs(&mut self) -> Result<(), OpenError> {
+    /// Reads the packs that the list does not cover.
+    pub(crate) fn load_packs(&self) -> Result<(), OpenError> {
         let dir = &self.paths.packs;
-        for pack in pack_numbers(dir).map_err(OpenError::io("list", dir))? {
-            self.packs.files.get_mut().next = pack.saturating_add(1);
+        let mut packs = pack_numbers(dir).map_err(OpenError::io("list", dir))?;
+        let after_last = packs.last().map_or(0, |last| last.saturating_add(1));
+        let listed_below = self.load_pack_list(&packs);
+        self.packs.files.lock().next = after_last.max(listed_below);
+        for pack in packs.split_off(packs.partition_point(|pack| *pack < listed_below)) {
             let path = self.paths.pack_file(pack);
-            match self.load_pack(pack, &path) {
-                Ok(()) => {}
-                Err(error) if is_medium_error(&error) => {
-                    drop(self.count_error("open a pack", error))
-                }
-                Err(error) => return Err(OpenError::io("read the pack", &path)(error)),
-            }
+            self.read_pack(pack)
+                .map_err(OpenError::io("read the pack", &path))?;
         }
         Ok(())
     }
 
-    fn load_pack(&mut self, pack: u32, path: &Path) -> io::Result<()> {
+    /// Reads the packs that may have a block, unless the disk has done so.
+    pub(crate) fn read_packs_of(&self, block: BlockId) -> Result<(), StoreError> {
+        let packs = self.packs.unread.read().packs_of(block);
+        packs
+            .into_iter()
+            .try_for_each(|pack| self.read_listed(pack))
+    }
+
+    /// Reads some of the packs that the disk has not read yet. Returns true if others are left.
+    pub(crate) fn read_further_packs(&self) -> bool {
+        let packs = self.packs.unread.read().last_packs(STEP_PACKS);
+        for pack in &packs {
+            let _is_counted_and_repeated = self.read_listed(*pack);
+        }
+        !self.packs.unread.read().is_empty()
+    }
+
+    fn read_listed(&self, pack: u32) -> Result<(), StoreError> {
+        let _alone = self.packs.reading.lock();
+        let Some(listed) = self.packs.unread.read().count_of(pack) else {
+            return Ok(());
+        };
+        self.refuse_if_missing()?;
+        let read = eggs_durable::ignore_missing(self.read_pack(pack));
+        self.refuse_if_missing()?;
+        // The pack stays unread, so that none of its blocks counts as missing or as erased.
+        read.map_err(|error| self.count_error("read a pack", error))?;
+        self.counters.remove_packed(listed);
+        self.packs.unread.write().remove_pack(pack);
+        Ok(())
+    }
+
+    fn read_pack(&self, pack: u32) -> io::Result<()> {
+        match self.load_pack(pack, &self.paths.pack_file(pack)) {
+            Err(error) if is_medium_error(&error) => drop(self.count_error("open a pack", error)),
+            loaded => loaded?,
+        }
+        Ok(())
+    }
+
+    fn load_pack(&self, pack: u32, path: &Path) -> io::Result<()> {
         let file = File::open(path)?;
         let length = file.metadata()?.len();
         let table = self.read_table(&file, length)?;
-        let mut places = Vec::new();
+        let mut blocks = Vec::new();
         for entry in parse_entries(pack, &table.bytes) {
-            let Some((block, place)) = entry else {
+            if entry.is_none() {
                 let damage = io::Error::other(format!("it is damaged in {}", path.display()));
                 drop(self.count_error("read an entry of a pack", damage));
-                continue;
-            };
-            places.push(place);
-            self.counters.add_block(place.size());
-            // A block that was unreadable for a while may have been written again.
-            if let Some(earlier) = self.packs.places.get_mut().insert(block, place) {
-                self.counters.remove_block(earlier.size());
             }
+            blocks.extend(entry);
         }
         // The rest of a table may be readable at the next start, so its pack stays as it is.
-        let used = places.len() as u16 + u16::from(!table.is_whole);
+        let used = blocks.len() as u16 + u16::from(!table.is_whole);
         if used > 0 {
-            self.packs.files.get_mut().used.insert(pack, used);
+            self.packs.files.lock().used.insert(pack, used);
         }
-        let mut unused = find_gaps(&mut places, length);
+        let mut unused = find_gaps(&mut Vec::from_iter(blocks.iter().map(|it| it.1)), length);
         unused.retain(|gap| has_data(&file, gap));
         if table.is_whole
             && (used == 0 || !unused.is_empty())
             && let Err(error) = free_unused(path, &table.bytes, used, &unused)
         {
             drop(self.count_failed_change("free unused space of a pack", error));
+        }
+        // This comes last, because other threads may change the pack from now on.
+        let mut places = self.packs.places.write();
+        for (block, place) in blocks {
+            // A block that was unreadable for a while may have been written again.
+            let hash = BlockHash::of_block(block);
+            if places.get(&hash).is_none_or(|known| known.pack <= pack) {
+                self.counters
+                    .add_packed([place.size()].into_iter().collect());
+                let earlier = places.insert(hash, place);
+                self.counters
+                    .remove_packed(earlier.into_iter().map(PackPlace::size).collect());
+            }
         }
         Ok(())
     }
@@ -145,6 +195,6 @@ fn find_gaps(places: &mut [PackPlace], length: u64) -> Vec<Range<u64>> {
 fn has_data(file: &File, range: &Range<u64>) -> bool {
     match seek(file, SeekFrom::Data(range.start)) {
         Ok(data) => data < range.end,
-        Err(error) => error != rustix::io::Errno::NXIO,
+        Err(error) => error != Errno::NXIO,
     }
 }

@@ -15,3 +15,4 @@ mod packs;
 mod power;
 mod presence;
 mod reading;
+mod start;

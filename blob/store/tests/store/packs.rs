@@ -124,6 +124,7 @@ proptest! {
                 listed.blocks.extend(next.blocks);
                 listed.more = next.more;
             }
+            listed.blocks.sort();
             prop_assert_eq!(listed.blocks, stored);
         }
     }

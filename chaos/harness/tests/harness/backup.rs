@@ -2,6 +2,7 @@
 //! restored; blocks stay where they are. Every file of the backup is there with its content, and
 //! nothing of a change across directories by halves.
 
+mod growth;
 mod moved_content;
 mod tokens;
 
@@ -157,7 +158,7 @@ fn damage_is_refused(cluster: &TestCluster, dir: &Path, image: &str) -> Result<(
     refused("a piece that was lost")?;
     fs::write(piece, &good).context("mend the piece")?;
     let path = dir.join(image);
-    fs::write(&path, named.replacen("\"rows\": 1", "\"rows\": 2", 1)).context("damage")?;
+    fs::write(&path, named.replacen("\"group\": 1", "\"group\": 2", 1)).context("damage")?;
     let restored = meta(cluster, &["restore", shown, "--image", "2"])?;
     ensure!(restored.status.code() == Some(1), "{restored:?}");
     fs::write(&path, named).context("mend the image")

@@ -131,6 +131,9 @@ const HOSTILE_CLIENT: &str = r#"
     exits 1 'retention' eggscli snapshot delete /data own
     mkdir $M/timed; eggscli policy set /timed snapshots --every 1h --keep 9; soon eggscli ls /timed/.snapshots
     exits 1 'cluster secret' eggscli policy set /timed snapshots --every 1s --keep 1
+    operator policy set /timed snapshots --every 1h --keep 9 --keep-daily 30 --keep-monthly 12
+    exits 1 'cluster secret' eggscli policy set /timed snapshots --every 1h --keep 9
+    exits 0 'keep 9, 30 daily, 12 monthly' eggscli snapshot list /timed
     exits 1 'cluster secret' eggscli snapshot delete /timed $(eggscli ls /timed/.snapshots)
 "#;
 

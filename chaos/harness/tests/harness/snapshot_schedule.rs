@@ -102,12 +102,12 @@ fn schedule_takes_digests_and_prunes_snapshots() -> Result<()> {
     let (name, origin) = (Name::new("by-hand")?, SnapshotOrigin::Request);
     let request = BeginSnapshot::new(tree, name, origin);
     runtime.block_on(client.create_snapshot(request, &Default::default()))?;
-    runtime.block_on(client.schedule_snapshots(tree, Some(SCHEDULE)))?;
+    runtime.block_on(client.schedule_snapshots(tree, Some(SCHEDULE.into())))?;
     let slower = SnapshotSchedule {
         every_ms: 4_000,
         keep: 1,
     };
-    runtime.block_on(client.schedule_snapshots(removed, Some(slower)))?;
+    runtime.block_on(client.schedule_snapshots(removed, Some(slower.into())))?;
     wait_for_rotation(&runtime, &client, tree)?;
     wait_for_jobs(&runtime, &client, &["/removed", "/tree"])?;
 

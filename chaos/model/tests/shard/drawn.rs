@@ -24,6 +24,8 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "only after a restore: meta/shard/src/relink",
     ),
     ("ScheduleSnapshots", "only collectors read a schedule: gc"),
+    ("ScheduleThinned", "only collectors read a schedule: gc"),
+    ("QueueVersions", "only collectors read the queues: gc"),
     ("SetLocks", "locks.rs"),
     ("TraceAncestors", "only before a directory moves: chaos/sim"),
     ("Delegate", "only leaders read its records: chaos/mount-sim"),

@@ -98,7 +98,8 @@ fn snapshot_begins_during_a_release() {
             0,
         ),
         (SnapshotStep::Delete { which }, 1),
-        (SnapshotStep::Release { which }, 1),
+        // The other copy shares all entries, so one request is enough.
+        (SnapshotStep::Release { which }, 0),
     ] {
         run.perform(&Operation::Snapshot(step));
         assert_eq!(run.deleted_snapshots().len(), unreleased);

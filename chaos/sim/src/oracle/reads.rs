@@ -69,6 +69,8 @@ impl World {
             | ShardQuery::Fsck { .. }
             | ShardQuery::Tree { .. }
             | ShardQuery::Catalog { .. }
+            | ShardQuery::Schedule { .. }
+            | ShardQuery::QueuedVersions { .. }
             | ShardQuery::VisitCatalogs { .. }
             | ShardQuery::VisitSnapshots { .. }
             | ShardQuery::DescribeFrozen { .. }

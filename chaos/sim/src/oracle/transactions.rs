@@ -335,6 +335,7 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::DropReference(_)
         | ShardChange::ReportReferences(_)
         | ShardChange::AssignToHdd(_)
+        | ShardChange::QueueVersions(_)
         | ShardChange::RelinkExtent(_)
         | ShardChange::DiscardUnnamed(_)
         | ShardChange::MarkBlocks(_)

@@ -6,8 +6,10 @@ use eggs_proto::image::{PieceId, StateKey, TableDigest};
 use eggs_proto::{DiskState, FeatureLevel, GroupId, InodeId};
 use serde::{Deserialize, Serialize};
 
-/// Version of images and pieces. Other versions are refused.
-pub(super) const FORMAT: u32 = 9;
+/// Version of images and pieces. Later versions are refused.
+pub(super) const FORMAT: u32 = 10;
+/// The version of 0.3.0. It has a digest of each table, for which a backup reads all its pieces.
+pub(super) const FORMAT_WITH_DIGESTS: u32 = 9;
 
 /// The metadata at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +40,7 @@ pub(super) struct GroupImage {
     /// Term of the last applied entry.
     pub(super) term: u64,
     pub(super) index: u64,
+    /// Only in [`FORMAT_WITH_DIGESTS`].
     pub(super) tables: Vec<TableImage>,
     /// Pieces with the rows, in order.
     pub(super) pieces: Vec<StoredPiece>,
@@ -90,10 +93,10 @@ impl BackupImage {
         // Another format has other fields.
         let image: serde_json::Value =
             serde_json::from_str(&body).map_err(|error| error.to_string())?;
-        if image["format"] != FORMAT {
+        if image["format"] != FORMAT && image["format"] != FORMAT_WITH_DIGESTS {
             let format = &image["format"];
             return Err(format!(
-                "it has format {format}; this program reads {FORMAT}"
+                "it has format {format}; this program reads {FORMAT_WITH_DIGESTS} and {FORMAT}"
             ));
         }
         serde_json::from_value(image).map_err(|error| error.to_string())
@@ -101,6 +104,10 @@ impl BackupImage {
 
     pub(super) fn group(&self, group: GroupId) -> Option<&GroupImage> {
         self.groups.iter().find(|image| image.group == group.0)
+    }
+
+    pub(super) fn piece_count(&self) -> usize {
+        self.groups.iter().map(|group| group.pieces.len()).sum()
     }
 
     /// Size of all groups in bytes.

@@ -6,8 +6,11 @@
 //!
 //! **Invariant:** when an image is written, all its pieces are durable and match their names.
 
+mod copy;
 mod cut;
 mod image;
+mod known;
+mod listing;
 mod prune;
 pub(crate) mod relink;
 mod restore;

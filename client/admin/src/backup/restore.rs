@@ -37,7 +37,7 @@ use crate::format::disk::parse_disk;
 use crate::format::time::elapsed_ms;
 use crate::outcome::ReportVerdict;
 use crate::requests::{ask_server, find_leader};
-use crate::session::AdminSession;
+use crate::session::{AdminSession, StepProgress};
 
 /// Longest step of a group.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -93,7 +93,8 @@ pub async fn restore_backup(
             image.level
         );
     }
-    let problems = find_damage(&store, &image).join("; ");
+    let (rows, problems) = find_damage(session, &store, &image);
+    let problems = problems.join("; ");
     if !problems.is_empty() {
         reject!("the backup is damaged, nothing was restored: {problems}");
     }
@@ -115,10 +116,9 @@ pub async fn restore_backup(
     } else {
         None
     };
-    let tables = image.groups.iter().flat_map(|group| &group.tables);
     Ok(RestoreReport {
         image: image.number,
-        rows: tables.map(|table| table.rows).sum(),
+        rows,
         content,
         disks_not_restored,
         disk_errors,
@@ -179,8 +179,9 @@ impl GroupWriter<'_> {
         let begin = |image| self.run_step(image, RestoreStep::Begin, begun);
         run_concurrently(groups.iter().copied().map(begin)).await?;
 
-        let progress = session.count_items("groups filled", groups.len());
-        let fill = async |image| self.send_pieces(image).await.map(|()| progress.advance(1));
+        let pieces = groups.iter().map(|image| image.pieces.len()).sum();
+        let progress = session.count_items("pieces restored", pieces);
+        let fill = |image| self.send_pieces(image, &*progress);
         run_concurrently(groups.iter().copied().map(fill)).await?;
 
         // The coordinator is last, because it makes directories on the shards.
@@ -195,7 +196,11 @@ impl GroupWriter<'_> {
         run_concurrently(cdc.into_iter().map(end)).await
     }
 
-    async fn send_pieces(&self, image: &GroupImage) -> AdminResult<()> {
+    async fn send_pieces(
+        &self,
+        image: &GroupImage,
+        progress: &dyn StepProgress,
+    ) -> AdminResult<()> {
         for (sequence, piece) in (0..).zip(&image.pieces) {
             let bytes = piece.piece_id().and_then(|id| self.store.read_piece(id));
             let chunk = bytes.map_err(AdminError::Rejected)?.into();
@@ -205,6 +210,7 @@ impl GroupWriter<'_> {
                 next: sequence + 1,
             };
             self.run_step(image, step, accepted).await?;
+            progress.advance(1);
         }
         Ok(())
     }

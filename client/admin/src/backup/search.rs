@@ -6,12 +6,13 @@
 //! client writes it, so the pinned state knows each listed block that a writer still needs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError, ConsistentCut};
-use eggs_proto::block::{BlockReply, BlockRequest};
+use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::image::{PieceId, StateKey, for_each_row};
 use eggs_proto::{
-    BlockFacts, BlockId, Checksum, DESCRIBE_BLOCKS_MAX, DiskId, DiskState, GroupId,
+    BlockFacts, BlockId, Checksum, DESCRIBE_BLOCKS_MAX, DiskId, DiskInfo, DiskState, GroupId,
     LIST_BLOCKS_MAX, PAGE_BYTES, ShardId,
 };
 use eggs_shard::relink::{
@@ -21,46 +22,68 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
 
 use super::cut::{ATTEMPTS, GROUPS_AT_ONCE, RETRY_PAUSE, fetch_piece, read_cut};
+use super::listing::{BlockListing, ShardSurveys};
 use crate::error::{AdminError, AdminResult, ErrorContext as _};
-use crate::session::AdminSession;
+use crate::session::{AdminSession, StepProgress};
 
 /// Blocks of one round. They take about 2 GB of memory.
 const ROUND_BLOCKS: u64 = 25_000_000;
 /// Requests to disks at the same time.
 const DISKS_AT_ONCE: usize = 32;
 
-/// The shards of one round, each with its survey.
-type ShardSurveys = BTreeMap<ShardId, ShardSurvey>;
+/// How long the search waits for a disk that is too busy for it, or has just started.
+const BUSY_MAX: Duration = Duration::from_secs(600);
+const SPOOLING: &str = "keep the list of all blocks in $TMPDIR (24 bytes for each)";
 
 /// A search through the whole cluster, in rounds of as many shards as fit into memory.
 pub(super) struct BlockSearch<'a> {
     session: &'a AdminSession,
     disks: KnownDisks,
-    rounds: Vec<Vec<ShardId>>,
+    listing: BlockListing,
     /// Disks that should answer but do not, and disks with blocks that the registry does not know.
     pub(super) absent: BTreeSet<DiskId>,
 }
 
 impl<'a> BlockSearch<'a> {
+    /// Lists all disks.
     pub(super) async fn new(session: &'a AdminSession) -> AdminResult<Self> {
         let map = session.client.reload_map().await;
         let map = map.context("ask the registry")?;
-        let disks = map.disks.iter().map(|info| {
-            let disk = KnownDisk {
-                domain: info.domain,
-                class: info.class,
-                is_listed: false,
-            };
-            (info.disk_id, disk)
-        });
         let blocks: u64 = map.disks.iter().map(|info| info.blocks).sum();
         let shards: Vec<ShardId> = ShardId::all().collect();
-        let per_round = shards.len() / (1 + blocks / ROUND_BLOCKS) as usize;
+        let per_round = (shards.len() / (1 + blocks / ROUND_BLOCKS) as usize).max(1);
+        let listing = Mutex::new(BlockListing::new(per_round).context(SPOOLING)?);
+        let progress = session.count_items("blocks listed", blocks as usize);
+        let list = async |info: &DiskInfo| {
+            let is_listed = list_disk(&session.client, info.disk_id, &listing, &*progress).await?;
+            let (domain, class) = (info.domain, info.class);
+            Ok((
+                info.disk_id,
+                KnownDisk {
+                    domain,
+                    class,
+                    is_listed,
+                },
+            ))
+        };
+        let lists = stream::iter(map.disks.iter())
+            .map(list)
+            .buffer_unordered(DISKS_AT_ONCE);
+        let disks: AdminResult<KnownDisks> = lists.try_collect().await;
+        let disks = disks?;
+        let is_absent = |info: &&DiskInfo| {
+            !disks[&info.disk_id].is_listed && info.state != DiskState::Decommissioned
+        };
         Ok(Self {
             session,
-            disks: disks.collect(),
-            rounds: shards.chunks(per_round.max(1)).map(Vec::from).collect(),
-            absent: BTreeSet::new(),
+            absent: map
+                .disks
+                .iter()
+                .filter(is_absent)
+                .map(|it| it.disk_id)
+                .collect(),
+            disks,
+            listing: listing.into_inner(),
         })
     }
 
@@ -68,13 +91,12 @@ impl<'a> BlockSearch<'a> {
     pub(super) async fn plan_next_round(
         &mut self,
     ) -> AdminResult<Option<Vec<(ShardId, RelinkPlan)>>> {
-        let Some(shards) = self.rounds.pop() else {
+        let Some(mut surveys) = self.listing.take_round().context(SPOOLING)? else {
             return Ok(None);
         };
-        let mut surveys = self.list_disks(&shards).await;
-        let session = self.session;
+        let (session, shards) = (self.session, surveys.len());
         let read_shards = async |cut: &ConsistentCut| {
-            let progress = session.count_items("shards read", shards.len());
+            let progress = session.count_items("shards read", shards);
             let reads = stream::iter(&mut surveys)
                 .map(|(shard, survey)| read_shard(&session.client, cut, *shard, survey))
                 .buffer_unordered(GROUPS_AT_ONCE);
@@ -82,7 +104,7 @@ impl<'a> BlockSearch<'a> {
         };
         read_cut::<()>(&session.client, read_shards).await?;
         let forwards = self.read_forwards(&surveys).await?;
-        let progress = session.count_items("shards searched", shards.len());
+        let progress = session.count_items("shards searched", shards);
         let mut plans = Vec::new();
         for (shard, survey) in surveys {
             let checksums = self.fetch_checksums(&survey, &forwards).await?;
@@ -93,25 +115,6 @@ impl<'a> BlockSearch<'a> {
             progress.advance(1);
         }
         Ok(Some(plans))
-    }
-
-    async fn list_disks(&mut self, shards: &[ShardId]) -> ShardSurveys {
-        let surveys = shards.iter().map(|shard| (*shard, ShardSurvey::default()));
-        let surveys = Mutex::new(surveys.collect());
-        let (client, map) = (&self.session.client, self.session.client.map());
-        let progress = self.session.count_items("disks listed", self.disks.len());
-        let (absent, all) = (Mutex::new(&mut self.absent), &surveys);
-        let list = async |(disk_id, disk): (&DiskId, &mut KnownDisk)| {
-            let state = map.disk(*disk_id).map(|info| info.state);
-            disk.is_listed = list_disk(client, *disk_id, all).await.is_ok();
-            if !disk.is_listed && state != Some(DiskState::Decommissioned) {
-                absent.lock().insert(*disk_id);
-            }
-            progress.advance(1);
-        };
-        let lists = stream::iter(&mut self.disks).map(list);
-        lists.buffer_unordered(DISKS_AT_ONCE).count().await;
-        std::mem::take(&mut *surveys.lock())
     }
 
     /// Reads the forwards of the shards whose files lack blocks.
@@ -185,11 +188,13 @@ impl<'a> BlockSearch<'a> {
     }
 }
 
+/// Returns false if the disk has not listed all its blocks.
 async fn list_disk(
     client: &Client,
     disk_id: DiskId,
-    surveys: &Mutex<ShardSurveys>,
-) -> Result<(), ClientError> {
+    listing: &Mutex<BlockListing>,
+    progress: &dyn StepProgress,
+) -> AdminResult<bool> {
     let (mut after, limit) = (None, LIST_BLOCKS_MAX);
     loop {
         let request = BlockRequest::List {
@@ -197,17 +202,18 @@ async fn list_disk(
             after,
             limit,
         };
-        let BlockReply::Blocks { blocks, more } = ask_disk(client, disk_id, request).await? else {
-            return Err(unexpected_reply(disk_id));
+        let Ok(BlockReply::Blocks { blocks, more }) = ask_disk(client, disk_id, request).await
+        else {
+            return Ok(false);
         };
         after = blocks.last().map(|(block, _)| *block).or(after);
-        for (block, size) in blocks {
-            if let Some(survey) = surveys.lock().get_mut(&block.shard()) {
-                survey.add_block((disk_id, block), size);
-            }
-        }
+        listing
+            .lock()
+            .add_blocks(disk_id, &blocks)
+            .context(SPOOLING)?;
+        progress.advance(blocks.len() as u64);
         if !more {
-            return Ok(());
+            return Ok(true);
         }
     }
 }
@@ -297,10 +303,14 @@ async fn ask_disk(
     disk_id: DiskId,
     request: BlockRequest,
 ) -> Result<BlockReply, ClientError> {
-    let mut attempts = 1;
+    let (mut attempts, began) = (1, Instant::now());
     loop {
         let answer = client.block_request(disk_id, request.clone(), Default::default());
         match answer.await {
+            Err(ClientError::Block {
+                refusal: BlockRefusal::Overloaded,
+                ..
+            }) if began.elapsed() < BUSY_MAX => {}
             Err(error) if error.is_retryable() && attempts < ATTEMPTS => attempts += 1,
             answer => return answer.map(|(reply, _)| reply),
         }

@@ -3,6 +3,7 @@
 //! ```text
 //! pieces/HH/NAME     rows, named by their SHA-256
 //! images/NUMBER      images; the newest has the largest number
+//! known              the pieces of the last run, for the next one
 //! lock               held by the writer
 //! readers            held by readers, and by a run that removes images
 //! ```
@@ -17,10 +18,14 @@ use rustix::fs::{FlockOperation, flock, syncfs};
 use rustix::io::Errno;
 
 use super::image::BackupImage;
+use super::known::KnownGroups;
 use crate::error::{AdminError, AdminResult, reject};
 
 /// File extension of incomplete pieces.
 pub(super) const UNFINISHED: &str = "new";
+
+/// Version of the file `known`. A file of another version is ignored.
+const KNOWN_FORMAT: u32 = 1;
 
 /// The file that readers lock.
 const READERS: &str = "readers";
@@ -121,21 +126,46 @@ impl BackupStore {
         fs::rename(&unfinished, &path).map_err(failed)
     }
 
-    /// Makes all pieces durable, then writes an image atomically.
+    /// The length of a piece's file, if it has one.
+    pub(super) fn piece_bytes(&self, id: PieceId) -> Option<u64> {
+        Some(fs::metadata(self.piece_path(id)).ok()?.len())
+    }
+
+    /// What the last run has saved; nothing if that is missing or damaged.
+    pub(super) fn read_known(&self) -> KnownGroups {
+        let bytes = fs::read(self.dir.join("known")).unwrap_or_default();
+        let checked = bytes
+            .split_first_chunk()
+            .filter(|(sum, body)| PieceId::of_bytes(body).0 == **sum);
+        match checked.map(|(_, body)| eggs_proto::decode(body)) {
+            Some(Ok((KNOWN_FORMAT, known))) => known,
+            Some(_) | None => KnownGroups::new(),
+        }
+    }
+
+    pub(super) fn write_known(&self, known: &KnownGroups) -> AdminResult<()> {
+        let body = eggs_proto::encode(&(KNOWN_FORMAT, known));
+        let bytes = [&PieceId::of_bytes(&body).0[..], &body].concat();
+        self.publish_file(&self.dir.join("known"), &bytes)
+    }
+
     pub(super) fn publish_image(&self, image: &BackupImage) -> AdminResult<()> {
-        let images = self.dir.join("images");
-        let path = self.image_path(image.number);
-        let failed = |error| AdminError::for_file("write", &path, error);
-        let dir = File::open(&images).map_err(failed)?;
+        self.publish_file(&self.image_path(image.number), image.encode().as_bytes())
+    }
+
+    /// Makes all pieces durable, then writes a file that names them, atomically.
+    fn publish_file(&self, path: &Path, bytes: &[u8]) -> AdminResult<()> {
+        let failed = |error| AdminError::for_file("write", path, error);
+        let dir = File::open(path.parent().expect("it is in the backup")).map_err(failed)?;
         syncfs(&dir).map_err(|error| failed(error.into()))?;
-        let unfinished = images.join("unfinished");
+        let unfinished = path.with_file_name("unfinished");
         let mut file = private_options()
             .truncate(true)
             .open(&unfinished)
             .map_err(failed)?;
-        file.write_all(image.encode().as_bytes()).map_err(failed)?;
+        file.write_all(bytes).map_err(failed)?;
         file.sync_all().map_err(failed)?;
-        fs::rename(&unfinished, &path).map_err(failed)?;
+        fs::rename(&unfinished, path).map_err(failed)?;
         dir.sync_all().map_err(failed)
     }
 

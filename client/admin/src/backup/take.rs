@@ -1,31 +1,32 @@
 //! Takes a backup.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 use std::num::NonZeroU64;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ConsistentCut};
-use eggs_proto::image::{Digester, PieceId, for_each_row};
-use eggs_proto::meta::PinnedGroup;
 use eggs_proto::settings::SettingChange;
-use eggs_proto::{DiskState, GroupId};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use eggs_proto::{DiskState, GroupId, TRACKED_CHANGES};
 use serde::Serialize;
 
-use super::cut::{GROUPS_AT_ONCE, fetch_piece, read_cut};
-use super::image::{
-    BackupImage, DiskImage, FORMAT, GroupImage, StoredPiece, TableImage, cluster_name, show_key,
-};
+use super::copy::BackupCopy;
+use super::cut::read_cut;
+use super::image::{BackupImage, DiskImage, FORMAT, FORMAT_WITH_DIGESTS, GroupImage, cluster_name};
 use super::prune::{PrunedFiles, prune_images};
 use super::store::BackupStore;
+use super::verify::digest_tables;
 use crate::access::authority::fetch_identities;
 use crate::error::{AdminError, AdminResult, ErrorContext as _, reject};
 use crate::format::size::show_size;
 use crate::format::time::{elapsed_ms, show_span};
 use crate::requests::fetch_settings;
-use crate::session::AdminSession;
+use crate::session::{AdminSession, ProgressStep};
+
+/// A backup that has begun gives up after this time without a further piece.
+const STALL_MAX: Duration = Duration::from_secs(600);
+/// The pause before a further cut.
+const CUT_PAUSE: Duration = Duration::from_secs(1);
 
 /// A backup whose image is complete and durable.
 #[derive(Debug, Serialize)]
@@ -34,6 +35,8 @@ pub struct BackupReport {
     cluster: String,
     groups: usize,
     bytes: u64,
+    /// The pieces that the servers had to read. The others were known to be unchanged.
+    read_pieces: usize,
     stored_pieces: usize,
     stored_bytes: u64,
     /// An upper bound on how long transactions had to wait.
@@ -51,7 +54,7 @@ pub struct BackupReport {
 ///
 /// # Errors
 /// `Rejected` if `dir` is in use or belongs to another cluster, or if a group has no leader.
-/// Earlier images stay intact after any error, so a retry is safe.
+/// Earlier images stay intact after any error. A retry is safe, and keeps what was copied.
 pub async fn take_backup(
     session: &AdminSession,
     dir: &Path,
@@ -72,26 +75,13 @@ pub async fn take_backup(
             before.cluster
         );
     }
-    // Before the cut, so that the image has each locked directory.
-    let locks = fetch_settings(client).await?.retention_locks.0;
-    let quotas = client.map().quotas.clone();
-    let identities = fetch_identities(client).await?;
-    let (time, mut cut_ms) = (eggs_rpc::clock::wall(), 0.0);
-    let copy_groups = async |cut: &ConsistentCut| {
-        cut_ms = elapsed_ms(begin);
-        let progress = session.count_items("groups copied", cut.groups.len());
-        let copies = stream::iter(cut.groups.values()).map(|(_, pinned)| {
-            let known = before.as_ref().and_then(|image| image.group(pinned.group));
-            copy_group(client, &store, cut, *pinned, known)
-        });
-        let copies = copies.buffered(GROUPS_AT_ONCE);
-        copies.inspect(|_| progress.advance(1)).try_collect().await
-    };
-    let (groups, stored): (Vec<_>, Vec<_>) = read_cut(client, copy_groups).await?;
+    let number = before.as_ref().map_or(1, |before| before.number + 1);
+    let copy = BackupCopy::new(client, &store, number);
+    let (mut image, cut_ms) = copy_until_done(session, &copy, number).await?;
     // The backup timer may fire while an empty cluster waits for its restore. Its image would be
     // the newest, which a restore takes by default.
     if let Some(before) = &before
-        && has_regressed(&before.groups, &groups)
+        && has_regressed(&before.groups, &image.groups)
         && fetch_settings(client).await?.last_backup.is_none()
     {
         reject!(
@@ -100,21 +90,10 @@ pub async fn take_backup(
             before.number
         );
     }
-    let image = BackupImage {
-        format: FORMAT,
-        number: before.map_or(1, |before| before.number + 1),
-        cluster,
-        time_ms: time.0,
-        groups,
-        disks: list_inactive_disks(client),
-        quotas,
-        identities,
-        retention_locks: locks
-            .iter()
-            .map(|(dir, lock)| (*dir, lock.keep_ms))
-            .collect(),
-        level: client.map().level,
-    };
+    if !image.level.permits(&TRACKED_CHANGES) {
+        add_digests(session, &store, &mut image)?;
+    }
+    copy.save_known()?;
     store.publish_image(&image)?;
     let noted = client.change_setting(SettingChange::NoteBackup).await;
     // The new image is complete even if removing older ones fails.
@@ -124,13 +103,92 @@ pub async fn take_backup(
         groups: image.groups.len(),
         bytes: image.bytes(),
         cluster: image.cluster,
-        stored_pieces: stored.iter().map(Vec::len).sum(),
-        stored_bytes: stored.iter().flatten().sum(),
+        read_pieces: copy.fetched_pieces.get(),
+        stored_pieces: copy.stored_pieces.get(),
+        stored_bytes: copy.stored_bytes.get(),
         cut_ms,
         ms: elapsed_ms(begin),
         removed: *pruned.as_ref().unwrap_or(&None),
         failure: noted.context("record the backup").and(pruned).err(),
     })
+}
+
+/// Takes further cuts after a server has lost its pin, for as long as pieces keep arriving.
+async fn copy_until_done(
+    session: &AdminSession,
+    copy: &BackupCopy<'_>,
+    number: u64,
+) -> AdminResult<(BackupImage, f64)> {
+    loop {
+        let error = match copy_cut(session, copy, number).await {
+            Ok(done) => return Ok(done),
+            Err(error) => error,
+        };
+        let Some(advanced) = copy.advanced.get() else {
+            return Err(error);
+        };
+        let is_passing =
+            matches!(&error, AdminError::Cluster { source, .. } if source.is_retryable());
+        if !is_passing || advanced.elapsed() > STALL_MAX {
+            let _the_next_run_reads_more = copy.save_known();
+            return Err(error);
+        }
+        let waiting = (session.begin_step)(ProgressStep::Wait);
+        waiting.report_delay(format!("{error}; the backup continues from a new cut"));
+        tokio::time::sleep(CUT_PAUSE).await;
+    }
+}
+
+/// Returns the image, and the milliseconds that its cut has taken.
+async fn copy_cut(
+    session: &AdminSession,
+    copy: &BackupCopy<'_>,
+    number: u64,
+) -> AdminResult<(BackupImage, f64)> {
+    let client = &session.client;
+    // Before the cut, so that the image has each locked directory.
+    let locks = fetch_settings(client).await?.retention_locks.0;
+    let quotas = client.map().quotas.clone();
+    let identities = fetch_identities(client).await?;
+    copy.set_marks().await;
+    let (time, begin, mut cut_ms) = (eggs_rpc::clock::wall(), Instant::now(), 0.0);
+    let copy_groups = async |cut: &ConsistentCut| {
+        cut_ms = elapsed_ms(begin);
+        copy.copy_groups(session, cut).await
+    };
+    let image = BackupImage {
+        format: FORMAT,
+        number,
+        cluster: cluster_name(client),
+        time_ms: time.0,
+        groups: read_cut(client, copy_groups).await?,
+        disks: list_inactive_disks(client),
+        quotas,
+        identities,
+        retention_locks: locks
+            .iter()
+            .map(|(dir, lock)| (*dir, lock.keep_ms))
+            .collect(),
+        level: client.map().level,
+    };
+    Ok((image, cut_ms))
+}
+
+/// Gives an image the format of 0.3.0, to which the cluster may still go back.
+fn add_digests(
+    session: &AdminSession,
+    store: &BackupStore,
+    image: &mut BackupImage,
+) -> AdminResult<()> {
+    let progress = session.count_items("pieces verified", image.piece_count());
+    image.format = FORMAT_WITH_DIGESTS;
+    for group in &mut image.groups {
+        group.tables = digest_tables(store, group, &*progress).map_err(|problems| {
+            let problems = problems.join("; ");
+            AdminError::Rejected(format!("{problems}; remove these files, and try again"))
+        })?;
+    }
+    Ok(())
 }
 
 /// Returns true if a shard or the coordinator has applied fewer entries than in an earlier image.
@@ -148,78 +206,6 @@ fn list_inactive_disks(client: &Client) -> Vec<DiskImage> {
         state: info.state,
     });
     all.filter(|it| it.state != DiskState::Active).collect()
-}
-
-/// Copies one group. Also returns the size of each piece that it had to store.
-async fn copy_group(
-    client: &Client,
-    store: &BackupStore,
-    cut: &ConsistentCut,
-    pinned: PinnedGroup,
-    before: Option<&GroupImage>,
-) -> AdminResult<(GroupImage, Vec<u64>)> {
-    let group = pinned.group;
-    // Pieces of the earlier image by their first row.
-    let mut begins: BTreeMap<Option<(u8, String)>, PieceId> = BTreeMap::new();
-    let mut at = None;
-    for piece in before.iter().flat_map(|before| &before.pieces) {
-        if let Ok(id) = piece.piece_id() {
-            begins.insert(at, id);
-        }
-        at = piece.until.clone();
-    }
-    let had: BTreeSet<PieceId> = begins.values().copied().collect();
-    let (mut pieces, mut digester, mut stored) = (Vec::new(), Digester::default(), Vec::new());
-    let mut after = None;
-    loop {
-        let known = begins.get(&after.as_ref().map(show_key)).copied();
-        // A damaged piece is stored again.
-        let kept = known.and_then(|id| store.read_piece(id).ok().map(|bytes| (id, bytes)));
-        let known = kept.as_ref().map(|(id, _)| *id);
-        let sent = fetch_piece(client, cut, group, after, known).await?;
-        let bytes = match (sent.bytes, kept) {
-            (Some(bytes), _) if PieceId::of_bytes(&bytes) == sent.id => {
-                // The last piece of a group is empty and not stored.
-                let is_new = !had.contains(&sent.id) || store.read_piece(sent.id).is_err();
-                if is_new && !bytes.is_empty() {
-                    store.write_piece(sent.id, &bytes)?;
-                    stored.push(bytes.len() as u64);
-                }
-                bytes.to_vec()
-            }
-            (None, Some((id, bytes))) if id == sent.id => bytes,
-            (Some(_) | None, _) => reject!("a piece of {group} does not match its hash; try again"),
-        };
-        if !for_each_row(&bytes, |table, key, value| {
-            digester.add_row(table, key, value)
-        }) {
-            reject!("cannot decode the rows in a piece of {group}");
-        }
-        if !bytes.is_empty() {
-            pieces.push(StoredPiece {
-                id: sent.id.to_string(),
-                bytes: bytes.len() as u64,
-                until: sent.next.as_ref().map(show_key),
-            });
-        }
-        match sent.next {
-            Some(next) => after = Some(next),
-            None => break,
-        }
-    }
-    let tables = digester
-        .finish()
-        .iter()
-        .map(TableImage::from_digest)
-        .collect();
-    let image = GroupImage {
-        group: group.0,
-        term: pinned.term,
-        index: pinned.index,
-        tables,
-        pieces,
-    };
-    Ok((image, stored))
 }
 
 impl Display for BackupReport {

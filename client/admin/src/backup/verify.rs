@@ -10,10 +10,13 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 
 use super::cut::{GROUPS_AT_ONCE, fetch_piece, read_cut};
-use super::image::{BackupImage, GroupImage, TableImage, cluster_name, show_key};
+use super::image::{
+    BackupImage, FORMAT_WITH_DIGESTS, GroupImage, TableImage, cluster_name, show_key,
+};
 use super::store::BackupStore;
 use crate::error::AdminResult;
 use crate::outcome::ReportVerdict;
+use crate::session::{AdminSession, StepProgress};
 
 /// Whether an image is intact, and equal to the groups that have not changed since.
 #[derive(Debug, Serialize)]
@@ -32,13 +35,13 @@ pub struct VerifyReport {
 /// # Errors
 /// Fails if the image file is unreadable or a group has no leader. The report lists damaged pieces.
 pub async fn verify_backup(
-    client: &Client,
+    session: &AdminSession,
     dir: &Path,
     number: Option<u64>,
 ) -> AdminResult<VerifyReport> {
     let store = BackupStore::open(dir)?;
     let image = store.read_image(number)?;
-    let problems = find_damage(&store, &image);
+    let (client, (_, problems)) = (&session.client, find_damage(session, &store, &image));
     let (mut unchanged, mut differs) = (0, Vec::new());
     let compare_groups = async |cut: &ConsistentCut| {
         let comparisons = cut.groups.values().filter_map(|(_, pinned)| {
@@ -70,31 +73,55 @@ pub async fn verify_backup(
     })
 }
 
-/// Reads all pieces of an image. Returns one message for each problem.
-pub(super) fn find_damage(store: &BackupStore, image: &BackupImage) -> Vec<String> {
-    let mut problems = Vec::new();
+/// Reads all pieces of an image. Returns its number of rows, and one message for each problem.
+pub(super) fn find_damage(
+    session: &AdminSession,
+    store: &BackupStore,
+    image: &BackupImage,
+) -> (u64, Vec<String>) {
+    let progress = session.count_items("pieces verified", image.piece_count());
+    let (mut rows, mut problems) = (0, Vec::new());
     for kept in &image.groups {
-        let (group, earlier_problems) = (GroupId(kept.group), problems.len());
-        let mut digester = Digester::default();
-        for piece in &kept.pieces {
-            let add_row = |table, key: &[u8], value: &[u8]| digester.add_row(table, key, value);
-            let bytes = piece.piece_id().and_then(|id| store.read_piece(id));
-            match bytes.map(|bytes| for_each_row(&bytes, add_row)) {
-                Ok(true) => {}
-                Ok(false) => problems.push(format!("{group}: cannot decode piece {}", piece.id)),
-                Err(cause) => problems.push(format!("{group}: {cause}")),
+        match digest_tables(store, kept, &*progress) {
+            Ok(tables) if image.format == FORMAT_WITH_DIGESTS && tables != kept.tables => {
+                let group = GroupId(kept.group);
+                problems.push(format!("{group}: its tables do not match their digests"));
             }
-        }
-        let tables: Vec<_> = digester
-            .finish()
-            .iter()
-            .map(TableImage::from_digest)
-            .collect();
-        if problems.len() == earlier_problems && tables != kept.tables {
-            problems.push(format!("{group}: its tables do not match their digests"));
+            Ok(tables) => rows += tables.iter().map(|table| table.rows).sum::<u64>(),
+            Err(found) => problems.extend(found),
         }
     }
-    problems
+    (rows, problems)
+}
+
+/// Reads all pieces of a group. The error has a message for each piece that is damaged.
+pub(super) fn digest_tables(
+    store: &BackupStore,
+    kept: &GroupImage,
+    progress: &dyn StepProgress,
+) -> Result<Vec<TableImage>, Vec<String>> {
+    let (group, mut problems) = (GroupId(kept.group), Vec::new());
+    let mut digester = Digester::default();
+    for piece in &kept.pieces {
+        let add_row = |table, key: &[u8], value: &[u8]| digester.add_row(table, key, value);
+        let bytes = piece.piece_id().and_then(|id| store.read_piece(id));
+        match bytes.map(|bytes| for_each_row(&bytes, add_row)) {
+            Ok(true) => {}
+            Ok(false) => problems.push(format!("{group}: cannot decode piece {}", piece.id)),
+            Err(cause) => problems.push(format!("{group}: {cause}")),
+        }
+        progress.advance(1);
+    }
+    let tables = digester
+        .finish()
+        .iter()
+        .map(TableImage::from_digest)
+        .collect();
+    if problems.is_empty() {
+        Ok(tables)
+    } else {
+        Err(problems)
+    }
 }
 
 /// Returns the group, and whether the cluster still returns the same pieces for it.

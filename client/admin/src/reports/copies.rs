@@ -6,11 +6,11 @@ use std::pin::pin;
 use eggs_client::{Client, ClientError, OptionalResult as _};
 use eggs_proto::registry::{ListScheduledJobs, ScheduledJobKind};
 use eggs_proto::shard::{HoldingFile, ShardQuery};
-use eggs_proto::snapshot::SnapshotSchedule;
 use eggs_proto::{InodeId, Name, ShardId, Time};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 
+use super::snapshot::ScheduleReport;
 use crate::requests::list_inodes;
 
 const SHARDS_IN_FLIGHT: usize = 32;
@@ -31,7 +31,7 @@ struct SnapshottedTree {
     path: String,
     snapshots: usize,
     newest_ms: Option<Time>,
-    schedule: Option<SnapshotSchedule>,
+    schedule: Option<ScheduleReport>,
     is_behind: bool,
 }
 
@@ -98,11 +98,18 @@ impl CopiesReport {
                 .await
                 .if_found()?
                 .unwrap_or_default();
+            let schedule = match catalog.schedule {
+                Some(_) => ScheduleReport::fetch(client, tree)
+                    .await
+                    .if_found()?
+                    .flatten(),
+                None => None,
+            };
             trees.push(SnapshottedTree {
                 path: path_of(tree),
                 snapshots: catalog.published().count(),
                 newest_ms: catalog.published().map(|it| it.lineage.identity.date).max(),
-                schedule: catalog.schedule,
+                schedule,
                 is_behind: late.contains(&tree),
             });
         }

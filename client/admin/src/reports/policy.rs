@@ -14,7 +14,7 @@ use serde::{Serialize, Serializer};
 use serde_json::{Value, to_value};
 
 use super::rows::{ReportRow, TableReport};
-use super::snapshot::show_schedule;
+use super::snapshot::ScheduleReport;
 use crate::format::show_printable;
 use crate::format::size::show_size;
 use crate::format::table::TextTable;
@@ -113,10 +113,10 @@ impl PolicyReport {
         if dir.is_read_only() {
             return Ok(());
         }
-        let schedule = client.snapshot_catalog(dir).await?.schedule;
+        let schedule = ScheduleReport::fetch(client, dir).await?;
         self.0.extend(schedule.map(|schedule| EffectivePolicy {
             name: SCHEDULE_POLICY,
-            text: show_schedule(schedule),
+            text: schedule.to_string(),
             origin: "set here",
             directory: None,
             path: None,
@@ -209,9 +209,12 @@ async fn scan_shard(client: &Client, shard: ShardId) -> Result<OwnPolicies, Clie
     let query = |after, limit| ShardQuery::VisitCatalogs { after, limit };
     let mut trees = list_inodes(client, shard, query);
     while let Some(tree) = trees.try_next().await? {
-        let catalog = client.snapshot_catalog(tree).await.if_found()?;
-        if let Some(schedule) = catalog.and_then(|catalog| catalog.schedule) {
-            let shown = (SCHEDULE_POLICY, show_schedule(schedule));
+        if let Some(schedule) = ScheduleReport::fetch(client, tree)
+            .await
+            .if_found()?
+            .flatten()
+        {
+            let shown = (SCHEDULE_POLICY, schedule.to_string());
             found.entry(tree).or_default().push(shown);
         }
     }

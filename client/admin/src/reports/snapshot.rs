@@ -6,7 +6,9 @@ use std::pin::pin;
 use eggs_client::snapshot::{DirectoryDiff, EntryDiff};
 use eggs_client::{Client, ClientError};
 use eggs_proto::shard::FrozenInode;
-use eggs_proto::snapshot::{SnapshotCatalog, SnapshotInfo, SnapshotOrigin, SnapshotSchedule};
+use eggs_proto::snapshot::{
+    KeptPeriods, SnapshotInfo, SnapshotOrigin, SnapshotSchedule, ThinnedSchedule,
+};
 use eggs_proto::{InodeId, Name};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
@@ -68,17 +70,20 @@ impl Display for SnapshotReport {
 #[derive(Serialize)]
 pub struct CatalogReport {
     snapshots: Vec<SnapshotReport>,
-    schedule: Option<SnapshotSchedule>,
+    schedule: Option<ScheduleReport>,
 }
 
-impl From<SnapshotCatalog> for CatalogReport {
-    fn from(catalog: SnapshotCatalog) -> Self {
+impl CatalogReport {
+    /// # Errors
+    /// The error of any request.
+    pub async fn fetch(client: &Client, tree: InodeId) -> Result<Self, ClientError> {
+        let catalog = client.snapshot_catalog(tree).await?;
         let mut published = Vec::from_iter(catalog.published());
         published.sort_by_key(|info| info.lineage.order); // copies may have arrived in any order
-        Self {
+        Ok(Self {
             snapshots: published.into_iter().map(SnapshotReport::from).collect(),
-            schedule: catalog.schedule,
-        }
+            schedule: ScheduleReport::fetch(client, tree).await?,
+        })
     }
 }
 
@@ -97,17 +102,39 @@ impl Display for CatalogReport {
             true => writeln!(f, "no snapshots")?,
             false => table.fmt(f)?,
         }
-        (self.schedule.iter()).try_for_each(|it| writeln!(f, "schedule: {}", show_schedule(*it)))
+        (self.schedule.iter()).try_for_each(|it| writeln!(f, "schedule: {it}"))
     }
 }
 
-/// Formats a schedule: `every 1h, keep 24`.
-pub fn show_schedule(schedule: SnapshotSchedule) -> String {
-    format!(
-        "every {}, keep {}",
-        show_span(schedule.every_ms),
-        schedule.keep
-    )
+/// A schedule, such as `every 1h, keep 24, 30 daily`.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(crate) struct ScheduleReport {
+    #[serde(flatten)]
+    schedule: SnapshotSchedule,
+    #[serde(flatten)]
+    periods: KeptPeriods,
+}
+
+impl ScheduleReport {
+    pub(crate) async fn fetch(client: &Client, tree: InodeId) -> Result<Option<Self>, ClientError> {
+        let found = client.snapshot_schedule(tree).await?;
+        Ok(found.map(|ThinnedSchedule { schedule, periods }| Self { schedule, periods }))
+    }
+}
+
+impl Display for ScheduleReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (SnapshotSchedule { every_ms, keep }, periods) = (self.schedule, self.periods);
+        write!(f, "every {}, keep {keep}", show_span(every_ms))?;
+        let counts = [
+            (periods.hourly, "hourly"),
+            (periods.daily, "daily"),
+            (periods.weekly, "weekly"),
+            (periods.monthly, "monthly"),
+        ];
+        let mut used = counts.into_iter().filter(|(count, _)| *count > 0);
+        used.try_for_each(|(count, period)| write!(f, ", {count} {period}"))
+    }
 }
 
 /// How a path differs between two trees.

@@ -10,7 +10,7 @@ use eggs_admin::reports::policy::{PolicyReport, SCHEDULE_POLICY, list_policies};
 use eggs_client::PathContext as _;
 use eggs_proto::redundancy::{Losses, RedundancyPolicy, SmallFiles};
 use eggs_proto::registry::{ReportScheduledJob, ScheduledJob, ScheduledJobKind};
-use eggs_proto::snapshot::{SCHEDULE_MS_MIN, SNAPSHOTS_MAX, SnapshotSchedule};
+use eggs_proto::snapshot::{SCHEDULE_MS_MIN, SNAPSHOTS_MAX, SnapshotSchedule, ThinnedSchedule};
 use eggs_proto::units::{parse_size, parse_span};
 use eggs_proto::{
     AgePolicy, ClassPolicy, DurabilityPolicy, EditPolicy, ExtentPolicy, ExtentRow, InlinePolicy,
@@ -20,6 +20,7 @@ use eggs_proto::{
 use super::snapshot::resolve_tree;
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
+use crate::kept_periods::{PeriodArgs, count_parser};
 use crate::operate::values::run_mode;
 use crate::output::VerbResult;
 use crate::progress::count_bar;
@@ -94,14 +95,17 @@ pub(crate) enum PolicySetting {
     Policy(PolicyValue),
     /// Take snapshots of this directory regularly. Subdirectories do not inherit this policy,
     /// because the snapshots include them.
+    #[command(group = clap::ArgGroup::new("rules").multiple(true).required(true))]
     Snapshots {
         /// The time between two snapshots, such as 15m, 1h or 1d.
         #[arg(long, value_name = "DURATION", value_parser = parse_interval)]
         every: u64,
-        /// How many scheduled snapshots to keep. Other snapshots do not count.
-        #[arg(long, value_name = "COUNT",
-              value_parser = clap::value_parser!(u32).range(1..SNAPSHOTS_MAX as i64))]
-        keep: u32,
+        /// Keep the newest COUNT scheduled snapshots, by default one. Those that no --keep option
+        /// keeps are deleted. Other snapshots do not count.
+        #[arg(long, value_name = "COUNT", group = "rules", value_parser = count_parser())]
+        keep: Option<u16>,
+        #[command(flatten)]
+        periods: PeriodArgs,
     },
 }
 
@@ -223,9 +227,14 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
                 PolicySetting::Snapshots {
                     every: every_ms,
                     keep,
+                    periods,
                 },
             ..
-        } => set_schedule(context, &path, Some(SnapshotSchedule { every_ms, keep })).await,
+        } => {
+            let (keep, periods) = (keep.map_or(1, u32::from), periods.to_periods());
+            let schedule = SnapshotSchedule { every_ms, keep };
+            set_schedule(context, &path, Some(ThinnedSchedule { schedule, periods })).await
+        }
         PolicyVerb::Clear {
             path,
             kind: SettingKind::Schedule,
@@ -272,8 +281,13 @@ async fn wait_for_clients() -> VerbResult {
 async fn set_schedule(
     context: &VerbContext,
     path: &OsStr,
-    schedule: Option<SnapshotSchedule>,
+    schedule: Option<ThinnedSchedule>,
 ) -> VerbResult {
+    if schedule.is_some_and(|it| !it.is_valid()) {
+        let most = SNAPSHOTS_MAX - 1;
+        let advice = format!("a schedule keeps at most {most} snapshots; lower the --keep options");
+        return Err(VerbFailure::usage(advice));
+    }
     let (client, action) = (&context.client, "change the schedule of");
     let tree = resolve_tree(context, path, action).await?;
     let set = client.schedule_snapshots(tree, schedule).await;

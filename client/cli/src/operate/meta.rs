@@ -253,7 +253,7 @@ impl BackupVerb {
             Self::Sweep { yes } => format.print(&backup::sweep_blocks(admin, run_mode(yes)).await?),
             Self::Verify { dir, image } => {
                 if let Some(dir) = dir {
-                    let report = backup::verify_backup(&admin.client, &dir, image).await?;
+                    let report = backup::verify_backup(admin, &dir, image).await?;
                     return format.print_with_status(&report, report.verdict().into());
                 }
                 let report = replicas::compare_replicas(admin).await?;

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use eggs_proto::shard::{
-    HeldSpacePage, ScheduleSnapshots, ShardQuery, SnapshotUpdate, UpdateSnapshot,
+    HeldSpacePage, ScheduleSnapshots, ScheduleThinned, ShardQuery, SnapshotUpdate, UpdateSnapshot,
 };
-use eggs_proto::snapshot::{SnapshotCatalog, SnapshotId, SnapshotInfo, SnapshotSchedule};
+use eggs_proto::snapshot::{
+    KeptPeriods, SnapshotCatalog, SnapshotId, SnapshotInfo, ThinnedSchedule,
+};
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{InodeId, Name, Refusal, ShardId};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -66,15 +68,46 @@ impl Client {
     /// Sets or clears the schedule by which the collector takes snapshots of a directory.
     ///
     /// # Errors
-    /// `Invalid` if the schedule is outside of its limits, `Denied` for a restricted identity, and
-    /// those of [`Client::snapshot_catalog`]. A retry is safe.
+    /// `Invalid` if the schedule is outside of its limits, `Denied` for a restricted identity,
+    /// `Unsupported` for periods before the upgrade to 0.4.0 is finished, and those of
+    /// [`Client::snapshot_catalog`]. A retry is safe.
     pub async fn schedule_snapshots(
         &self,
         tree: InodeId,
-        schedule: Option<SnapshotSchedule>,
+        schedule: Option<ThinnedSchedule>,
     ) -> Result<(), ClientError> {
-        let change = ScheduleSnapshots { tree, schedule };
-        self.shard_change(tree.shard(), change).await
+        let shard = tree.shard();
+        match schedule.filter(|it| it.periods != KeptPeriods::default()) {
+            Some(schedule) => {
+                self.shard_change(shard, ScheduleThinned { tree, schedule })
+                    .await
+            }
+            None => {
+                let schedule = schedule.map(|it| it.schedule);
+                self.shard_change(shard, ScheduleSnapshots { tree, schedule })
+                    .await
+            }
+        }
+    }
+
+    /// Returns the schedule of a directory, with the periods for which it keeps snapshots.
+    ///
+    /// # Errors
+    /// As [`Client::snapshot_catalog`]. A retry is safe.
+    pub async fn snapshot_schedule(
+        &self,
+        tree: InodeId,
+    ) -> Result<Option<ThinnedSchedule>, ClientError> {
+        match self
+            .shard_query(tree.shard(), ShardQuery::Schedule { tree })
+            .await
+        {
+            // A server of 0.3.0 knows neither the query nor periods.
+            Err(ClientError::Refused(Refusal::Unsupported)) => {
+                Ok(self.snapshot_catalog(tree).await?.schedule.map(Into::into))
+            }
+            answer => answer,
+        }
     }
 
     /// Adds up the files that only snapshots of a directory, or of directories below it, still

@@ -20,8 +20,9 @@ pub use diff::{DirectoryDiff, EntryDiff};
 pub use digest::KnownPrefixes;
 pub use eggs_proto::shard::{BeginSnapshot, FrozenInode, SnapshotUpdate};
 pub use eggs_proto::snapshot::{
-    DigestDetail, HashedPrefix, MerkleDigest, SnapshotCatalog, SnapshotId, SnapshotIdentity,
-    SnapshotInfo, SnapshotLineage, SnapshotOrigin, SnapshotSchedule, TreeFingerprint,
+    DigestDetail, HashedPrefix, KeptPeriods, MerkleDigest, SnapshotCatalog, SnapshotId,
+    SnapshotIdentity, SnapshotInfo, SnapshotLineage, SnapshotOrigin, SnapshotSchedule,
+    ThinnedSchedule, TreeFingerprint,
 };
 pub use local_digest::{digest_local, find_local_data};
 pub use merkle::{

@@ -112,6 +112,8 @@ const CHANGES: &[(&str, Sender)] = &[
     ("RecordEntries", Library("snapshot/record.rs")),
     ("StoreDigests", Library("snapshot/digest.rs")),
     ("ReleaseSnapshot", COLLECTOR),
+    ("QueueVersions", COLLECTOR),
+    ("ScheduleThinned", Library("snapshot/catalog.rs")),
 ];
 
 const QUERIES: &[(&str, Sender)] = &[
@@ -129,6 +131,8 @@ const QUERIES: &[(&str, Sender)] = &[
     ("VisitDirectories", COLLECTOR),
     ("VisitVersionDirectories", COLLECTOR),
     ("VisitFiles", COLLECTOR),
+    ("QueuedVersions", COLLECTOR),
+    ("Schedule", Library("snapshot/catalog.rs")),
     ("VisitCatalogs", COLLECTOR),
     ("VisitSnapshots", COLLECTOR),
     ("Catalog", Library("snapshot/catalog.rs")),

@@ -179,7 +179,7 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
             let xattr = AccessNeed::ReadXattr(listing.xattr.clone());
             [to_use_dir(listing.dir, List), vec![xattr]].concat()
         }
-        Q::Catalog { tree } => to_use_dir(*tree, List),
+        Q::Catalog { tree } | Q::Schedule { tree } => to_use_dir(*tree, List),
         // They tell extended attributes and digests, whatever the modes of the files are.
         Q::ListFrozen { dir, .. }
         | Q::ListImages {
@@ -214,6 +214,7 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }
+        | Q::QueuedVersions { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::Owners { .. }

@@ -38,7 +38,7 @@ pub enum BlockRequest {
     },
     /// Reads a block from the disk and verifies it. → `Checked`
     Check { disk_id: DiskId, block: BlockId },
-    /// Blocks of a disk, in order of their ids. Servers only. → `Blocks`
+    /// Blocks of a disk, in an order of its own. Servers only. → `Blocks`
     List {
         disk_id: DiskId,
         /// The last entry of the previous page.

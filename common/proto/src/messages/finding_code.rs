@@ -97,7 +97,7 @@ finding_codes! {
     /// The list of the drafts of a directory or file is wrong.
     DraftIndex("draft-index") => "other hosts may see a closed file late, or rmdir may be refused",
     /// The index of names lacks a row, or has a stray one.
-    NameIndex("name-index") => "listings through S3 may be wrong",
+    NameIndex("name-index") => "listings through S3 may be wrong, or old versions stay too long",
     /// A snapshot lacks an entry, an inode or content.
     SnapshotDamaged("snapshot-damaged") =>
         "a part of a snapshot cannot be read; delete the snapshot, or restore it from a mirror",

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use bytes::Bytes;
 
+use crate::changed_rows::ChangedRows;
 use crate::image::{PieceId, StateKey, TableDigest};
 use crate::recovery::{ProcessSurvey, RecoveryStep};
 use crate::registry::SpaceReport;
@@ -80,6 +81,14 @@ pub enum MetaRequest {
     },
     /// Makes a shard server or coordinator fetch the cluster map and the settings now. → `Done`
     Refresh,
+    /// From now on, notes which rows change in the groups that this process leads. It needs
+    /// [`TRACKED_CHANGES`](crate::TRACKED_CHANGES). Idempotent. → `Done`
+    TrackChanges {
+        /// A random id that the caller chooses.
+        mark: u64,
+    },
+    /// Returns the rows of this replica that have changed since a mark. → `Changed`
+    ChangesSince { mark: u64, group: GroupId },
 }
 
 impl MetaRequest {
@@ -251,6 +260,8 @@ pub enum MetaReply {
     BarrierSet(Vec<(GroupId, u64)>),
     /// What a pinned state has.
     Captured(CaptureReply),
+    /// The changed rows; `None` if the replica does not know the mark, or no longer.
+    Changed(Option<ChangedRows>),
 }
 
 /// Why a step has to wait.

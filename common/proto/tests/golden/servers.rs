@@ -117,7 +117,7 @@ fn replica_messages_are_pinned() {
         MetaRequest[
             Replicas, Transfer, Change, Standing, Barrier, Pin, Piece, Unpin, Restore, Digest, DigestOf,
             Space,
-            Recovery, Capture, Refresh,
+            Recovery, Capture, Refresh, TrackChanges, ChangesSince,
         ],
         [
             MetaRequest::Replicas { group: Some(group) },
@@ -140,6 +140,8 @@ fn replica_messages_are_pinned() {
             MetaRequest::Recovery(eggs_proto::recovery::RecoveryStep::Survey),
             MetaRequest::Capture { pin: 1, shard: ShardId(2), query: shard::CaptureQuery::Differences { dir: DIR, after: None } },
             MetaRequest::Refresh,
+            MetaRequest::TrackChanges { mark: 2 },
+            MetaRequest::ChangesSince { mark: 2, group },
         ],
         expect![[r#"
             Replicas 000101
@@ -157,6 +159,8 @@ fn replica_messages_are_pinned() {
             Recovery 0c01
             Capture 0d010201818480808080800400
             Refresh 0e
+            TrackChanges 0f02
+            ChangesSince 100201
         "#]]
     );
     pin!(
@@ -224,7 +228,7 @@ fn replica_messages_are_pinned() {
     };
     pin!(
         MetaReply[Done, Replicas, Waits, Standing, Pinned, Piece, Restoring, Digest, Space,
-            Survey, BarrierSet, Captured,
+            Survey, BarrierSet, Captured, Changed,
         ],
         [
             MetaReply::Done,
@@ -246,6 +250,12 @@ fn replica_messages_are_pinned() {
             MetaReply::Survey(crate::recovery::survey()),
             MetaReply::BarrierSet(vec![(group, 2)]),
             MetaReply::Captured(shard::CaptureReply::Images(Vec::new())),
+            MetaReply::Changed(Some({
+                use eggs_proto::changed_rows::{ChangedRows, RowPosition};
+                let mut changed = ChangedRows::default();
+                changed.add_range([RowPosition::of_row(17, &[1]), RowPosition::end_of(17)]);
+                changed
+            })),
         ],
         expect![[r#"
             Done 00
@@ -260,6 +270,7 @@ fn replica_messages_are_pinned() {
             Survey 09010203040105060701080101010101010103613a3100
             BarrierSet 0a010102
             Captured 0b0000
+            Changed 0c0101110100000000000000000000000000000000000000000000000000000000000011ffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff
         "#]]
     );
     pin!(

@@ -95,7 +95,7 @@ fn shard_replies_are_pinned() {
             Owners, Sorted, Delegated,
             Snapshot, Frozen, Catalog, Snapshots, FrozenInodes, FrozenEntries, HeldSpace, Quotas,
             Removed, Renamed, Ancestors, Preallocated, ManyLeased, Quiet, Images, HoldingFiles, Settled,
-            Settings, Forms,
+            Settings, Forms, Schedule,
         ],
         [
             ShardReply::Done,
@@ -179,6 +179,7 @@ fn shard_replies_are_pinned() {
                 rows: eggs_proto::redundancy::RedundancyPolicy::default().forms(&Default::default())[..1].to_vec(),
                 space: eggs_proto::redundancy::UsableSpace { writable_bytes: 1, stored_bytes: 2, reserved_bytes: 3, limit: None },
             }),
+            ShardReply::Schedule(Some(crate::snapshots::THINNED)),
         ],
         expect![[r#"
             Done 00
@@ -235,6 +236,7 @@ fn shard_replies_are_pinned() {
             Settled 33018186808080808008
             Settings 340700010203040506
             Forms 35018080040104000001010400010000010401000101040001000001020300
+            Schedule 3601010203040506
         "#]]
     );
 }

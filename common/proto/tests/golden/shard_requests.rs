@@ -43,7 +43,7 @@ fn shard_queries_are_pinned() {
             Fsck, Tree, FsckTrees, TestLock,
             Owners, ListSorted, VisitVersionDirectories,
             Catalog, VisitCatalogs, VisitSnapshots, DescribeFrozen, ListFrozen, HeldSpace,
-            Subdirectories, ListImages, HoldingFiles, Settings, Policies, Forms,
+            Subdirectories, ListImages, HoldingFiles, Settings, Policies, Forms, QueuedVersions, Schedule,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -88,6 +88,8 @@ fn shard_queries_are_pinned() {
             ShardQuery::Settings { dir: DIR },
             ShardQuery::Policies { dir: DIR },
             ShardQuery::Forms { dir: DIR },
+            ShardQuery::QueuedVersions { dir: DIR, queue: shard::VersionQueue::Kept, from: Time(2), after: Some(version_key()), limit },
+            ShardQuery::Schedule { tree: DIR },
         ],
         golden_file("ShardQuery")
     );
@@ -204,6 +206,7 @@ fn shard_changes_are_pinned() {
             BeginSnapshot, UpdateSnapshot, ScheduleSnapshots, FreezeInodes, RecordEntries,
             StoreDigests, ReleaseSnapshot,
             MakeSubdirectory, RemoveSubdirectory, MoveFile, TraceAncestors, Delegate, Preallocate, RestartExtent,
+            QueueVersions, ScheduleThinned,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -347,6 +350,8 @@ fn shard_changes_are_pinned() {
                 let extent = shard::NewExtent::for_preallocation(Placement::Ruled(rule), scheme, Vec::new());
                 shard::RestartExtent { file, cookie, offset: 1, extent }.into()
             },
+            shard::QueueVersions { dir }.into(),
+            shard::ScheduleThinned { tree: dir, schedule: crate::snapshots::THINNED }.into(),
         ],
         golden_file("ShardChange")
     );

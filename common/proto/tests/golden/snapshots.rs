@@ -21,6 +21,15 @@ pub const SNAPSHOT: SnapshotId = SnapshotId {
     tree: DIR,
     root: DIR.to_frozen(),
 };
+pub const THINNED: eggs_proto::snapshot::ThinnedSchedule = eggs_proto::snapshot::ThinnedSchedule {
+    schedule: SCHEDULE,
+    periods: eggs_proto::snapshot::KeptPeriods {
+        hourly: 3,
+        daily: 4,
+        weekly: 5,
+        monthly: 6,
+    },
+};
 pub const SCHEDULE: SnapshotSchedule = SnapshotSchedule {
     every_ms: 1,
     keep: 2,

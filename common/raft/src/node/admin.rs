@@ -53,6 +53,17 @@ impl Node {
                     after,
                     known,
                 } => self.read_piece(pin, group, after, known).await,
+                MetaRequest::TrackChanges { mark } => {
+                    for group in self.groups().filter(Group::is_leader) {
+                        self.shared.state.slot(group.id()).add_mark(mark);
+                    }
+                    Ok(MetaReply::Done)
+                }
+                MetaRequest::ChangesSince { mark, group } => {
+                    self.group(group).ok_or(CallError::NotHosted)?;
+                    let slot = self.shared.state.slot(group);
+                    Ok(MetaReply::Changed(slot.changes_since(mark)))
+                }
                 MetaRequest::Unpin { pin } => {
                     self.shared.pins.unpin(pin);
                     Ok(MetaReply::Done)

@@ -151,6 +151,8 @@ impl ReadOptions {
     pub(crate) fn fill_cache(&mut self, _does: bool) {}
 
     pub(crate) fn set_readahead_size(&mut self, _bytes: usize) {}
+
+    pub(crate) fn set_max_skippable_internal_keys(&mut self, _keys: u64) {}
 }
 
 pub(crate) struct SnapshotWithThreadMode<'a, D> {

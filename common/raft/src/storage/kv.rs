@@ -25,6 +25,18 @@ pub(crate) fn is_corruption(_cause: &Error) -> bool {
     false
 }
 
+/// True if a scan has given up at a run of deleted rows.
+#[cfg(not(feature = "sim"))]
+pub(crate) fn is_incomplete(cause: &Error) -> bool {
+    cause.kind() == rocksdb::ErrorKind::Incomplete
+}
+
+/// The in-memory store keeps no deleted rows.
+#[cfg(feature = "sim")]
+pub(crate) fn is_incomplete(_cause: &Error) -> bool {
+    false
+}
+
 /// A deliberate bug. `tests/crash` and `chaos/harness` must detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {

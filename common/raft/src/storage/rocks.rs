@@ -154,6 +154,10 @@ const fn buffer_bytes(kind: StoreKind, limits: &Limits) -> usize {
 /// partitions make the search for the right one longer.
 const PIECE_BYTES: usize = 16 << 10;
 
+/// A file of the state is compacted at once if nearly all of so many rows in a row are deleted.
+/// Otherwise the first scan after a mass deletion would step over millions of them.
+const DELETIONS_MAX: usize = 1 << 16;
+
 /// The log store, and the reply table, compact this many level 0 files at once.
 const FILES_OF_LOGS: i32 = 16;
 
@@ -263,6 +267,12 @@ fn family_options(kind: StoreKind, name: &str, limits: &Limits, memory: &SharedM
     if is_replies {
         // Replies are dropped after some minutes, so levelled compaction would waste work.
         options.set_compaction_style(DBCompactionStyle::Universal);
+    } else if kind == StoreKind::State {
+        options.add_compact_on_deletion_collector_factory(
+            DELETIONS_MAX,
+            DELETIONS_MAX * 7 / 8,
+            0.0,
+        );
     }
     options
 }

@@ -105,10 +105,12 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
         | Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }
+        | Q::QueuedVersions { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::FilesOnDisk { .. }
         | Q::Catalog { .. }
+        | Q::Schedule { .. }
         | Q::VisitCatalogs { .. }
         | Q::VisitSnapshots { .. }
         | Q::DescribeFrozen { .. }

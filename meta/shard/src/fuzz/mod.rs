@@ -14,8 +14,8 @@ use eggs_proto::fsck::FsckCursor;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     DirectoryCursor, Lease, LeaseDetail, LeaseRequest, LeasedName, LeasedNames, NameScope,
-    NewTransient, ShardChange as C, ShardQuery as Q, ShardReply, SortedListing, StartedFile,
-    Touched,
+    NewTransient, QueueVersions, ShardChange as C, ShardQuery as Q, ShardReply, SortedListing,
+    StartedFile, Touched, VersionQueue,
 };
 use eggs_proto::{BlockId, Cookie, DiskId, InodeId, NameHash, ShardId, Time, decode, encode};
 use proptest::prelude::{ProptestConfig, any, prop, proptest};
@@ -69,6 +69,14 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
             after: Some(generator.version().1),
             limit,
         },
+        Q::QueuedVersions {
+            dir,
+            queue: VersionQueue::Kept,
+            from: Time(0),
+            after: None,
+            limit,
+        },
+        Q::Schedule { tree: dir },
         Q::VisitTransients {
             after: Some((Time(generator.number()), inode)),
             limit,
@@ -266,6 +274,15 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
                 *accepted.entry(change.kind()).or_insert(0) += 1;
             }
             seen = check_touched(&change, Touched::None, &seen, &bench);
+        }
+        if seed % 16 == 0
+            && bench
+                .serve(QueueVersions {
+                    dir: generator.dir(),
+                })
+                .is_ok()
+        {
+            *accepted.entry("QueueVersions").or_insert(0) += 1;
         }
         ask_everything(&bench, &mut generator);
     }

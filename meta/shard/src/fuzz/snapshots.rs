@@ -2,10 +2,12 @@
 
 use eggs_proto::shard::{
     BeginSnapshot, CaptureQuery, EntryTarget, FreezeInodes, InodeImage, RecordEntries,
-    RecordedEntry, ReleaseSnapshot, ScheduleSnapshots, ShardChange, ShardQuery, SnapshotUpdate,
-    StoreDigests, UpdateSnapshot,
+    RecordedEntry, ReleaseSnapshot, ScheduleSnapshots, ScheduleThinned, ShardChange, ShardQuery,
+    SnapshotUpdate, StoreDigests, UpdateSnapshot,
 };
-use eggs_proto::snapshot::{MerkleDigest, SnapshotId, SnapshotOrigin, SnapshotSchedule};
+use eggs_proto::snapshot::{
+    MerkleDigest, SnapshotId, SnapshotOrigin, SnapshotSchedule, ThinnedSchedule,
+};
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{InodeId, ShardId};
 
@@ -72,7 +74,13 @@ pub(super) fn draw(dice: &mut ChangeGenerator, bench: &Bench) -> ShardChange {
         3 => {
             let (every_ms, keep) = (dice.number(), dice.below(3) as u32);
             let schedule = (dice.below(2) == 0).then_some(SnapshotSchedule { every_ms, keep });
-            ScheduleSnapshots { tree, schedule }.into()
+            match schedule.map(ThinnedSchedule::from).filter(|_| keep == 2) {
+                Some(mut schedule) => {
+                    schedule.periods.daily = 7;
+                    ScheduleThinned { tree, schedule }.into()
+                }
+                None => ScheduleSnapshots { tree, schedule }.into(),
+            }
         }
         4..=5 => {
             let sources = [tree, inode].into_iter().take(1 + dice.below(2) as usize);

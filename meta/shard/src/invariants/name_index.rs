@@ -2,12 +2,13 @@
 
 use eggs_machine::Fault;
 use eggs_proto::fsck::{Finding, FindingCode, FixStep, ShardFix};
+use eggs_proto::shard::OldVersion;
 use eggs_proto::{InodeId, Name};
 
 use super::cursor::FsckStage;
 use super::walk::FsckWalk;
 use crate::keys::{self, NameRow};
-use crate::state::KeyRange;
+use crate::state::{KeyRange, queue_row_of};
 
 impl FsckWalk<'_> {
     /// Finds missing rows of a dentry or old version.
@@ -17,11 +18,21 @@ impl FsckWalk<'_> {
         name: &Name,
         rows: &[NameRow],
     ) -> Result<(), Fault> {
-        for row in rows {
-            let key = keys::name_row(dir, name, *row);
-            if self.read.store.get(keys::NAMES, &key)?.is_none() {
-                self.find_name_row(key, "the index lacks a row");
-            }
+        let mut keys = rows.iter().map(|row| keys::name_row(dir, name, *row));
+        keys.try_for_each(|key| self.demand_name_row(key))
+    }
+
+    /// Finds an old version that its queue lacks.
+    pub(super) fn check_queued(&mut self, dir: InodeId, version: &OldVersion) -> Result<(), Fault> {
+        match self.read.is_queued(dir, &version.key)? {
+            true => self.demand_name_row(queue_row_of(dir, version)),
+            false => Ok(()),
+        }
+    }
+
+    fn demand_name_row(&mut self, key: Vec<u8>) -> Result<(), Fault> {
+        if self.read.store.get(keys::NAMES, &key)?.is_none() {
+            self.find_name_row(key, "the index lacks a row");
         }
         Ok(())
     }
@@ -48,6 +59,8 @@ impl FsckWalk<'_> {
         let mut finding = Finding::new(FindingCode::NameIndex, detail);
         if let Some((dir, name, _)) = keys::parse_name_row(&key) {
             finding = finding.with_name(dir, name);
+        } else if let Some((dir, Some(version))) = keys::parse_queue_row(&key) {
+            finding = finding.with_name(dir, version.name);
         }
         let shard = self.read.shard;
         let fix = FixStep::Shard(ShardFix::NameIndex { shard, key });

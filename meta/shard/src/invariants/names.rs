@@ -100,6 +100,7 @@ impl FsckWalk<'_> {
         tally.versions += 1;
         if self.check_place(dir_record, dir, key.hash, &key.name) {
             self.check_name_rows(dir, &key.name, version_row(&key, &record).as_slice())?;
+            self.check_queued(dir, &record.describe(key.clone()))?;
         }
         // The collector removes a directory before its old version.
         if record.owned && !record.inode.is_directory() {

@@ -4,12 +4,12 @@
 
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::fsck::{Finding, FindingCode};
-use eggs_proto::{InodeId, Time};
+use eggs_proto::{InodeId, Name, Time};
 
 use super::cursor::FsckStage;
 use super::walk::FsckWalk;
 use crate::keys::SNAPSHOTS;
-use crate::keys::snapshot::{self as key, SnapshotSection};
+use crate::keys::snapshot::{self as key, CopySeries, SnapshotSection};
 use crate::records::InodeRecord;
 use crate::records::snapshot::{
     CatalogRecord, CopyRecord, EntryRecord, FrozenBody, FrozenRecord, HeldSums, HoldList,
@@ -92,6 +92,23 @@ impl FsckWalk<'_> {
             }
             section @ (SnapshotSection::Entries | SnapshotSection::Sorted) => {
                 return self.check_entry(section, row, from_bytes(value)?);
+            }
+            SnapshotSection::Periods => {
+                let is_scheduled = self.read.schedule(id)?.is_some();
+                self.demand(is_scheduled, id, "it has periods, but no schedule");
+            }
+            SnapshotSection::EdgesSince => {
+                let ([tree, source], _) = key::parse_inodes(row)?;
+                let has_copy = self.read.newest_copy(tree, source)?.is_some();
+                self.demand(has_copy, source, "it notes edges, but has no copy");
+            }
+            SnapshotSection::Starts | SnapshotSection::Ends => {
+                let has_entry = self.read.entry_of_edge(row)?.is_some();
+                self.demand(
+                    has_entry,
+                    id,
+                    "one of its snapshots has an edge without an entry",
+                );
             }
             SnapshotSection::Holds => {
                 for hold in from_bytes::<HoldList>(value)?.0 {
@@ -178,6 +195,9 @@ impl FsckWalk<'_> {
         };
         let other: Option<EntryRecord> = self.read.get(SNAPSHOTS, &other)?;
         let is_equal = other.is_some_and(|it| (it.end, it.inode) == (record.end, record.inode));
+        if is_hashed {
+            self.check_edges(series, &name, FoundEntry { first, record })?;
+        }
         if own != row || !is_equal {
             let finding = Finding::new(FindingCode::SnapshotDamaged, "its two listings differ");
             self.add_finding(finding.with_name(series.source, name));
@@ -186,6 +206,30 @@ impl FsckWalk<'_> {
             self.demand_frozen(record.inode)?;
         }
         Ok(-i64::from(record.source.is_some()))
+    }
+
+    /// Finds an entry that the release of its last copy would overlook.
+    fn check_edges(
+        &mut self,
+        series: CopySeries,
+        name: &Name,
+        entry: FoundEntry,
+    ) -> Result<(), Fault> {
+        let Some(since) = self.read.edges_since(series)? else {
+            return Ok(());
+        };
+        for edge @ (_, number) in entry.edges().filter(|(_, number)| *number > since) {
+            let oldest = self.read.copies_from(series, since, 1)?.pop();
+            let is_needed = oldest.is_some_and(|it| it.range.first.number() < number);
+            let row = key::edge(series, edge, name, entry.first);
+            let is_listed = !is_needed || self.read.store.get(SNAPSHOTS, &row)?.is_some();
+            self.demand(
+                is_listed,
+                series.source,
+                "an entry of its snapshots lacks an edge",
+            );
+        }
+        Ok(())
     }
 
     fn demand_frozen(&mut self, id: InodeId) -> Result<(), Fault> {

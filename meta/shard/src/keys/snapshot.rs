@@ -10,6 +10,10 @@
 //! | sorted | tree, source directory, sort key, 0, !first | `EntryRecord` without attributes |
 //! | holds | inode with content | `HoldList` |
 //! | space | tree, held inode | `HeldSums` |
+//! | periods | tree | `PeriodsRecord` |
+//! | edges since | tree, source directory | the number of the first copy whose edges have rows |
+//! | starts | tree, source directory, first, hash, name, 0, !first | empty |
+//! | ends | tree, source directory, end, hash, name, 0, !first | empty |
 //!
 //! The *number* of a snapshot is the counter of its root. `first` is the number of the first
 //! snapshot with the entry. Its bits are inverted, so the newest entry of a name comes first.
@@ -31,10 +35,14 @@ pub(crate) enum SnapshotSection {
     Sorted = 5,
     Holds = 6,
     Space = 7,
+    Periods = 8,
+    EdgesSince = 9,
+    Starts = 10,
+    Ends = 11,
 }
 
 impl SnapshotSection {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 12] = [
         Self::Catalogs,
         Self::Frozen,
         Self::Members,
@@ -43,6 +51,10 @@ impl SnapshotSection {
         Self::Sorted,
         Self::Holds,
         Self::Space,
+        Self::Periods,
+        Self::EdgesSince,
+        Self::Starts,
+        Self::Ends,
     ];
 
     /// The key, or the prefix of keys, that consists of these inodes.
@@ -160,6 +172,24 @@ pub(crate) fn parse_entry(key: &[u8]) -> Result<(CopySeries, &[u8], u64), Fault>
     Ok((CopySeries { tree, source }, position, first))
 }
 
+/// The key in `Starts` or `Ends` of an entry, which starts or ends with the snapshot `number`.
+pub(crate) fn edge(
+    series: CopySeries,
+    (section, number): (SnapshotSection, u64),
+    name: &Name,
+    first: u64,
+) -> Vec<u8> {
+    let position = [&number.to_be_bytes()[..], &series.hashed_position(name)].concat();
+    series.entry(section, &position, first)
+}
+
+/// Reads [`edge`]: the series, the number of the edge, the name and `first`.
+pub(crate) fn parse_edge(key: &[u8]) -> Result<(CopySeries, u64, Name, u64), Fault> {
+    let (series, position, first) = parse_entry(key)?;
+    let (number, position) = split_u64(position, "snapshots")?;
+    Ok((series, number, parse_hashed(position)?.1, first))
+}
+
 /// Reads [`hashed_position`].
 pub(crate) fn parse_hashed(position: &[u8]) -> Result<(NameHash, Name), Fault> {
     let (hash, name) = split_u64(position, "snapshots")?;
@@ -191,6 +221,6 @@ mod tests {
         assert_eq!(to_hex(&key), pinned);
         assert_eq!(parse_entry(&key).unwrap(), (series, &position[..], 9));
         assert_eq!(parse_sort_key(&position).unwrap(), name);
-        assert!(parse_entry(&key[..20]).is_err() && SnapshotSection::of_key(&[8]).is_err());
+        assert!(parse_entry(&key[..20]).is_err() && SnapshotSection::of_key(&[12]).is_err());
     }
 }

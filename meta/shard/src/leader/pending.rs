@@ -367,11 +367,13 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>, now: Time) -> Option<DraftS
         | Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }
+        | Q::QueuedVersions { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::Owners { .. }
         | Q::FilesOnDisk { .. }
         | Q::Catalog { .. }
+        | Q::Schedule { .. }
         | Q::VisitCatalogs { .. }
         | Q::VisitSnapshots { .. }
         | Q::DescribeFrozen { .. }

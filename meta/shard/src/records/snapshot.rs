@@ -3,7 +3,7 @@
 use eggs_machine::Stored;
 use eggs_proto::shard::{ContentPart, FrozenInode, InodeImage};
 use eggs_proto::snapshot::{
-    DigestDetail, MerkleDigest, SnapshotCatalog, SnapshotId, SnapshotRange,
+    DigestDetail, KeptPeriods, MerkleDigest, SnapshotCatalog, SnapshotId, SnapshotRange,
 };
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{Attributes, InodeId};
@@ -14,6 +14,10 @@ use crate::keys::snapshot::CopySeries;
 /// The snapshots and the schedule of a directory. An empty catalog has no row.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct CatalogRecord(pub(crate) SnapshotCatalog);
+
+/// The periods of a schedule. One without any has no row.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct PeriodsRecord(pub(crate) KeptPeriods);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FrozenRecord {
@@ -91,6 +95,9 @@ pub(crate) struct HeldSums(pub(crate) TreeSums);
 
 impl Stored for CatalogRecord {
     const WHAT: &'static str = "catalogs of snapshots";
+}
+impl Stored for PeriodsRecord {
+    const WHAT: &'static str = "periods of schedules";
 }
 impl Stored for FrozenRecord {
     const WHAT: &'static str = "frozen inodes";

@@ -1,6 +1,6 @@
 //! The record of an old version.
 
-use eggs_proto::shard::VersionKind;
+use eggs_proto::shard::{OldVersion, VersionKey, VersionKind};
 use eggs_proto::{InodeId, ReferenceId, Time};
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +24,20 @@ pub struct VersionRecord {
 }
 
 impl VersionRecord {
+    /// The old version as replies describe it.
+    pub(crate) const fn describe(&self, key: VersionKey) -> OldVersion {
+        OldVersion {
+            key,
+            removed: self.removed,
+            removed_steady: self.removed_steady,
+            inode: self.inode,
+            owned: self.owned,
+            collecting: self.collecting,
+            reference: self.reference,
+            kind: self.kind,
+        }
+    }
+
     /// What the name refers to after the old version is restored.
     pub(crate) const fn target(&self) -> DentryTarget {
         match self.reference {

@@ -425,6 +425,7 @@ impl OpenDirectory {
             }
             None => state.store.delete(keys::VERSIONS, &bytes),
         }
+        state.requeue_version(self.id, key, [known, version], self.record.versions)?;
         Ok(state.note_version_change(self.id)?)
     }
 }

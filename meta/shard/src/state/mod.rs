@@ -32,6 +32,7 @@ mod snapshots;
 mod transient;
 mod trees;
 mod version_list;
+mod version_queues;
 mod versions;
 mod xattrs;
 
@@ -71,6 +72,7 @@ pub(crate) use trees::{
     NameCounts, TreeChild, TreeDirty, TreeRecord, ValueChange, bytes_of, unit_sums,
 };
 pub(crate) use version_list::{DiscardPlan, DiscardTarget};
+pub(crate) use version_queues::{QueueState, queue_row_of};
 pub(crate) use versions::{OldContent, Replacement};
 
 /// Read access to the state.

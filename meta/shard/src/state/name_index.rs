@@ -3,7 +3,7 @@
 //! A row has no value, so most changes of a dentry leave the index as it is.
 //!
 //! **Invariant:** the index has exactly the rows that [`dentry_rows`] and [`version_row`] return
-//! for all dentries and old versions.
+//! for all dentries and old versions, and those of the [queues](super::version_queues).
 
 use std::collections::BTreeMap;
 
@@ -63,7 +63,7 @@ impl StateReader<'_> {
     /// Returns true if a dentry or old version needs this key in the index of names.
     pub(crate) fn needs_name_row(self, key: &[u8]) -> Result<bool, Fault> {
         let Some((dir, name, row)) = keys::parse_name_row(key) else {
-            return Ok(false);
+            return self.needs_queue_row(key);
         };
         Ok(match row {
             NameRow::File | NameRow::Directory => {
@@ -86,10 +86,10 @@ impl StateReader<'_> {
 impl ShardState<'_> {
     /// Corrects one row in the index of names. Only fixes use this.
     pub(crate) fn rewrite_name_row(&mut self, key: &[u8]) -> Result<(), Fault> {
-        if self.read().needs_name_row(key)? {
-            self.store.put(keys::NAMES, key, &[]);
-        } else {
+        if !self.read().needs_name_row(key)? {
             self.store.delete(keys::NAMES, key);
+        } else if self.store.get(keys::NAMES, key)?.is_none() {
+            self.store.put(keys::NAMES, key, &[]);
         }
         Ok(())
     }

@@ -58,9 +58,8 @@ pub(super) async fn run(context: &VerbContext, verb: SnapshotVerb) -> VerbResult
         SnapshotVerb::List { dir } => {
             let action = "list the snapshots of";
             let tree = resolve_tree(context, &dir, action).await?;
-            let catalog = context.client.snapshot_catalog(tree).await;
-            let report = CatalogReport::from(catalog.with_path(action, dir)?);
-            context.format.print(&report)
+            let report = CatalogReport::fetch(&context.client, tree).await;
+            context.format.print(&report.with_path(action, dir)?)
         }
         SnapshotVerb::Delete { force, dir, names } => {
             let update = if force {

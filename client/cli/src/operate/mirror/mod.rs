@@ -18,13 +18,14 @@ use eggs_mirror::{
     MissingEntries, TransferState,
 };
 use eggs_proto::Name;
-use eggs_proto::snapshot::{SCHEDULE_MS_MIN, SNAPSHOTS_MAX};
+use eggs_proto::snapshot::{KeptPeriods, SCHEDULE_MS_MIN};
 use eggs_proto::units::{parse_size, parse_span};
 use serde::Serialize;
 
 use super::values::{RateArgument, parse_bandwidth};
 use crate::context::{CommandSession, advise_identities, parse_relative};
 use crate::failure::{ExitStatus, VerbFailure};
+use crate::kept_periods::{PeriodArgs, count_parser};
 use crate::output::{OutputFormat, VerbOutput, VerbResult};
 use place::{BucketOptions, MirrorPlace};
 use progress::MirrorProgress;
@@ -99,15 +100,8 @@ struct KeepArgs {
     /// deleted.
     #[arg(long, value_name = "COUNT", group = "rules", value_parser = count_parser())]
     keep: Option<u16>,
-    /// Keep the first snapshot of each of the last COUNT hours that have one.
-    #[arg(long, value_name = "COUNT", group = "rules", value_parser = count_parser())]
-    keep_hourly: Option<u16>,
-    /// Keep the first snapshot of each of the last COUNT days that have one.
-    #[arg(long, value_name = "COUNT", group = "rules", value_parser = count_parser())]
-    keep_daily: Option<u16>,
-    /// Keep the first snapshot of each of the last COUNT weeks that have one.
-    #[arg(long, value_name = "COUNT", group = "rules", value_parser = count_parser())]
-    keep_weekly: Option<u16>,
+    #[command(flatten)]
+    periods: PeriodArgs,
     /// Snapshots that have arrived within this time stay, and displace no older one.
     #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = parse_span, requires = "rules")]
     min_age: u64,
@@ -115,25 +109,13 @@ struct KeepArgs {
 
 impl KeepArgs {
     fn to_policy(&self) -> Option<KeepPolicy> {
-        let counts = [
-            self.keep,
-            self.keep_hourly,
-            self.keep_daily,
-            self.keep_weekly,
-        ];
-        let [last, hourly, daily, weekly] = counts.map(|it| it.map_or(0, usize::from));
-        (counts != [None; 4]).then_some(KeepPolicy {
-            last,
-            hourly,
-            daily,
-            weekly,
+        let periods = self.periods.to_periods();
+        (self.keep.is_some() || periods != KeptPeriods::default()).then_some(KeepPolicy {
+            last: self.keep.map_or(0, usize::from),
+            periods,
             min_age_ms: self.min_age,
         })
     }
-}
-
-fn count_parser() -> impl TypedValueParser<Value = u16> {
-    clap::value_parser!(u16).range(1..SNAPSHOTS_MAX as i64)
 }
 
 fn name_parser() -> impl TypedValueParser<Value = Name> {

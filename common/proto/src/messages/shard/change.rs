@@ -11,13 +11,14 @@ use super::{
     DetachDirectory, DiscardUnnamed, DiscardVersion, DraftSuccessor, DropReference, EndDraft,
     FinishRepair, FreezeInodes, GarbageErased, HardLink, JobProgress, KeepAlive, LockDentry,
     LockRange, LockVersion, LockedDentry, MakeSubdirectory, MarkBlocks, MarkDeleted, MoveFile,
-    NewDentry, NewTransient, PlacedBlock, PreallocateExtents, Publish, RecordEntries,
-    ReleaseDentry, ReleaseSnapshot, RelinkExtent, RemoveDirectory, RemoveSubdirectory, RemoveXattr,
-    RenameDentry, RenewDraft, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles,
-    ReserveName, RestartExtent, RestoreDentry, ReviveDirectory, SaveDraft, ScheduleSnapshots,
-    SetAttributes, SetLocks, SetPolicy, SetXattr, SettleAbandoned, SettleDirectory,
-    SettleReferences, SettleTrees, ShardReply, ShareExtents, SharedExtents, StartedFile,
-    StoreDigests, TraceAncestors, UndeleteFile, UnlinkFile, UpdateSnapshot, WatchFiles,
+    NewDentry, NewTransient, PlacedBlock, PreallocateExtents, Publish, QueueVersions,
+    RecordEntries, ReleaseDentry, ReleaseSnapshot, RelinkExtent, RemoveDirectory,
+    RemoveSubdirectory, RemoveXattr, RenameDentry, RenewDraft, ReplaceBlocks, ReportReferences,
+    ReportTrees, ReserveFiles, ReserveName, RestartExtent, RestoreDentry, ReviveDirectory,
+    SaveDraft, ScheduleSnapshots, ScheduleThinned, SetAttributes, SetLocks, SetPolicy, SetXattr,
+    SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees, ShardReply, ShareExtents,
+    SharedExtents, StartedFile, StoreDigests, TraceAncestors, UndeleteFile, UnlinkFile,
+    UpdateSnapshot, WatchFiles,
 };
 use crate::fsck::ShardFix;
 use crate::snapshot::SnapshotInfo;
@@ -116,6 +117,8 @@ macro_rules! shard_changes {
             Delegate(DelegateDirectories) -> Vec<DelegatedDirectory>,
             Preallocate(PreallocateExtents) -> Vec<StartedFile>,
             RestartExtent(RestartExtent) -> Vec<PlacedBlock>,
+            QueueVersions(QueueVersions) -> JobProgress,
+            ScheduleThinned(ScheduleThinned) -> (),
         }
     };
 }
@@ -150,6 +153,8 @@ impl ShardChange {
         let is_ruled = matches!(placement, Some(Placement::Ruled(_) | Placement::Repair(_)));
         match self {
             Self::SetLocks(request) if request.is_recallable() => level.permits(&RECALLED_LOCKS),
+            Self::QueueVersions(_) => level.permits(&crate::COLLECTION_QUEUES),
+            Self::ScheduleThinned(_) => level.permits(&crate::THINNED_SCHEDULES),
             Self::RestartExtent(_)
             | Self::SetPolicy(SetPolicy {
                 policy: Policy::Redundancy(_),

@@ -2,8 +2,38 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::VersionKey;
-use crate::{BlockId, InodeId, MacTag, ReferenceId};
+use super::{OldVersion, VersionKey, VersionKind};
+use crate::{BlockId, InodeId, MacTag, ReferenceId, Time};
+
+/// Old versions of a directory in the order of their removal. Under any policy, those in one queue
+/// reach their age in this order (ADR 132).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum VersionQueue {
+    /// Those that expire even in a versioned bucket: discarded ones, and those being collected.
+    Ending,
+    /// All others.
+    Kept,
+}
+
+impl VersionQueue {
+    pub const ALL: [Self; 2] = [Self::Ending, Self::Kept];
+
+    /// The queue of an old version, and its time there. One that is being collected comes first.
+    pub fn place_of(version: &OldVersion) -> (Self, Time) {
+        match (version.collecting, version.kind == VersionKind::Discarded) {
+            (true, _) => (Self::Ending, Time(0)),
+            (false, true) => (Self::Ending, version.removed_steady),
+            (false, false) => (Self::Kept, version.removed_steady),
+        }
+    }
+}
+
+/// Enters the old versions of a directory into its [queues](VersionQueue), a bounded number per
+/// request. The shard then keeps the queues current for as long as the directory has old versions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueVersions {
+    pub dir: InodeId,
+}
 
 /// Marks an owned version as being collected, so that undelete refuses it. The collector removes a
 /// marked old version under any policy, so this is also how an operator purges one.

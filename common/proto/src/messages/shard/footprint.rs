@@ -51,6 +51,7 @@ macro_rules! housekeeping {
             | $crate::shard::ShardChange::AllowLongLeases(_)
             | $crate::shard::ShardChange::SettleAbandoned(_)
             | $crate::shard::ShardChange::ReleaseSnapshot(_)
+            | $crate::shard::ShardChange::QueueVersions(_)
     };
 }
 
@@ -62,6 +63,7 @@ macro_rules! snapshot_change {
         $crate::shard::ShardChange::BeginSnapshot(_)
             | $crate::shard::ShardChange::UpdateSnapshot(_)
             | $crate::shard::ShardChange::ScheduleSnapshots(_)
+            | $crate::shard::ShardChange::ScheduleThinned(_)
             | $crate::shard::ShardChange::FreezeInodes(_)
             | $crate::shard::ShardChange::RecordEntries(_)
             | $crate::shard::ShardChange::StoreDigests(_)

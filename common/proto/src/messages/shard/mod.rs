@@ -31,7 +31,7 @@ pub use attributes::{ClearPolicy, RemoveXattr, SetAttributes, SetPolicy, SetXatt
 pub use change::{ChangeRequest, ShardChange};
 pub use collect::{
     AbortForeign, AdvanceTime, BeginCollect, CollectVersion, DestroyTransient, DropReference,
-    ErasedBlock, GarbageErased, RemoveDirectory,
+    ErasedBlock, GarbageErased, QueueVersions, RemoveDirectory, VersionQueue,
 };
 pub use commit::{
     CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, NewContent, PageEdit,
@@ -70,7 +70,8 @@ pub use snapshot::{
     BeginSnapshot, CaptureQuery, CaptureReply, CapturedInode, DirectoryDifferences, EntryDetails,
     EntryTarget, FreezeInodes, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection,
     HeldSpacePage, HoldingFile, InodeImage, NameDifference, RecordEntries, RecordedEntry,
-    ReleaseSnapshot, ScheduleSnapshots, SnapshotUpdate, StoreDigests, UpdateSnapshot,
+    ReleaseSnapshot, ScheduleSnapshots, ScheduleThinned, SnapshotUpdate, StoreDigests,
+    UpdateSnapshot,
 };
 pub use sorted::{NameScope, SortedEntry, SortedListing, SortedPage};
 pub use totals::{

@@ -204,6 +204,21 @@ pub enum ShardQuery {
     /// The forms of extents under the policies that are set on this directory itself. It needs
     /// [`SHARED_DOMAINS`](crate::SHARED_DOMAINS). → `Forms`
     Forms { dir: InodeId },
+    /// Old versions in a queue of a directory, in its order. Refused with `NotFound` until
+    /// [`QueueVersions`](super::QueueVersions) has finished. It needs
+    /// [`COLLECTION_QUEUES`](crate::COLLECTION_QUEUES). → `Versions`
+    QueuedVersions {
+        dir: InodeId,
+        queue: super::VersionQueue,
+        /// The earliest [time in the queue](super::VersionQueue::place_of).
+        from: Time,
+        /// The last entry of the previous page, which has that time.
+        after: Option<VersionKey>,
+        /// The maximum number of entries.
+        limit: u32,
+    },
+    /// The whole schedule of a directory. `Catalog` leaves its periods out. → `Schedule`
+    Schedule { tree: InodeId },
 }
 
 impl ShardQuery {
@@ -237,6 +252,8 @@ impl ShardQuery {
             | Self::Policies { dir }
             | Self::Forms { dir }
             | Self::Versions { dir, .. }
+            | Self::QueuedVersions { dir, .. }
+            | Self::Schedule { tree: dir }
             | Self::Walk { dir, .. }
             | Self::Catalog { tree: dir }
             | Self::ListFrozen { dir, .. }

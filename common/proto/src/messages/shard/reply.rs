@@ -8,7 +8,7 @@ use super::{
     VersionKey, VersionKind,
 };
 use crate::fsck::{FsckPage, TreeFsckPage};
-use crate::snapshot::{SnapshotCatalog, SnapshotInfo, SnapshotRange};
+use crate::snapshot::{SnapshotCatalog, SnapshotInfo, SnapshotRange, ThinnedSchedule};
 use crate::tree::{TreeReport, TreeTotals};
 use crate::{
     Attributes, BlockFacts, ContentStamp, Cookie, DirectorySettings, Extent, FileTime, InodeId,
@@ -144,6 +144,7 @@ pub enum ShardReply {
     Settled(DraftSuccessor),
     Settings(DirectorySettings),
     Forms(crate::redundancy::ExtentForms),
+    Schedule(Option<ThinnedSchedule>),
 }
 
 variants! {
@@ -171,6 +172,7 @@ variants! {
     Ancestors(Ancestors)
     Settled(DraftSuccessor)
     Settings(DirectorySettings)
+    Schedule(Option<ThinnedSchedule>)
     Preallocated(Vec<StartedFile>)
     Published(NewDentry)
     LockConflict(Option<LockRange>)

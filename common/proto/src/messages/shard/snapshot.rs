@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::DirectoryCursor;
 use crate::snapshot::{
     DigestDetail, MerkleDigest, SnapshotId, SnapshotLineage, SnapshotOrigin, SnapshotRange,
-    SnapshotSchedule,
+    SnapshotSchedule, ThinnedSchedule,
 };
 use crate::tree::TreeSums;
 use crate::{Attributes, FileTime, InodeId, Name, Xattr};
@@ -82,6 +82,13 @@ pub enum SnapshotUpdate {
 pub struct ScheduleSnapshots {
     pub tree: InodeId,
     pub schedule: Option<SnapshotSchedule>,
+}
+
+/// Like [`ScheduleSnapshots`], for a schedule that also keeps snapshots by period.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScheduleThinned {
+    pub tree: InodeId,
+    pub schedule: ThinnedSchedule,
 }
 
 /// An inode as it was at the moment of a snapshot.

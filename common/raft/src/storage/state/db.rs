@@ -16,6 +16,7 @@ use eggs_proto::GroupId;
 use tokio::sync::Mutex;
 
 use super::GroupView;
+use super::compaction::DeletedRuns;
 use super::group_cache::{GroupSlot, RowCounts};
 use super::view::{group_end, group_key, store_fault};
 use super::write_buffer::WriteBuffer;
@@ -43,6 +44,7 @@ pub(crate) struct StateDb {
     recent: RwLock<BTreeMap<GroupId, Arc<GroupSlot>>>,
     /// Tables with the low compaction trigger.
     pub(super) compacted_early: parking_lot::Mutex<BTreeSet<Table>>,
+    pub(super) deleted_runs: DeletedRuns,
     /// Directory of received checkpoints.
     pub(crate) staging: PathBuf,
     /// Requested and finished flushes. Tasks that wait at the same time share a flush.
@@ -96,6 +98,7 @@ impl StateDb {
             names,
             recent: RwLock::default(),
             compacted_early: parking_lot::Mutex::default(),
+            deleted_runs: DeletedRuns::default(),
             staging,
             flush_wanted: AtomicU64::new(0),
             flush_done: Mutex::new(0),
@@ -310,6 +313,16 @@ impl StateDb {
 
     /// Writes changes that do not come from commands. The group's write buffer must be empty.
     pub(crate) fn write_around(&self, group: GroupId, batch: WriteBatch) -> Result<(), Fault> {
+        let slot = self.slot(group);
+        let mut recent = slot.lock();
+        let written = self.write_batch(batch);
+        recent.invalidate();
+        recent.marks = Default::default();
+        written
+    }
+
+    /// Like [`StateDb::write_around`], for a batch with only Raft's own data.
+    pub(super) fn write_raft_data(&self, group: GroupId, batch: WriteBatch) -> Result<(), Fault> {
         let slot = self.slot(group);
         let mut recent = slot.lock();
         let written = self.write_batch(batch);

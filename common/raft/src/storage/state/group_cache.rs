@@ -7,8 +7,10 @@
 use std::sync::Arc;
 
 use eggs_machine::{Changes, Table};
+use eggs_proto::changed_rows::ChangedRows;
 use parking_lot::{Mutex, MutexGuard};
 
+use super::change_marks::ChangeMarks;
 use super::row_cache::RowCache;
 use super::write_buffer::WriteBuffer;
 use crate::types::LogId;
@@ -50,6 +52,7 @@ pub(super) struct GroupCache {
     pub(super) applied_index: Option<u64>,
     /// Rows changed and read in this group.
     pub(super) counts: RowCounts,
+    pub(super) marks: ChangeMarks,
 }
 
 impl GroupCache {
@@ -84,10 +87,21 @@ impl GroupSlot {
         self.lock().applied_index
     }
 
+    /// Notes from now on which rows change.
+    pub(crate) fn add_mark(&self, mark: u64) {
+        self.lock().marks.add_mark(mark);
+    }
+
+    /// The rows that have changed since a mark, if it still exists.
+    pub(crate) fn changes_since(&self, mark: u64) -> Option<ChangedRows> {
+        self.lock().marks.changes_since(mark)
+    }
+
     /// Adds the changes of one entry. Returns true if the write buffer is full.
     pub(super) fn add_changes(&self, changes: Changes, applied: LogId) -> bool {
         let mut recent = self.lock();
         recent.rows.update(&changes);
+        recent.marks.note_changes(&changes);
         recent.changes += 1;
         recent.counts.changed += changes.rows() as u64;
         recent.applied_index = Some(applied.index());

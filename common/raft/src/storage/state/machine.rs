@@ -168,16 +168,17 @@ impl GroupMachine {
         let members = StoredMembership::new(Some(applied), members.clone());
         let mut batch = WriteBatch::default();
         self.state.put_members(&mut batch, self.group, &members)?;
-        self.write_batch(batch, applied)?;
+        self.state
+            .write_raft_data(self.group, self.finish_batch(batch, applied)?)?;
         self.applied.members = members;
         Ok(())
     }
 
-    /// Writes changes that do not come from commands.
-    fn write_batch(&self, mut batch: WriteBatch, applied: LogId) -> Result<(), Fault> {
+    /// Prepares the write of changes that do not come from commands.
+    fn finish_batch(&self, mut batch: WriteBatch, applied: LogId) -> Result<WriteBatch, Fault> {
         self.state.write_pending(self.group)?;
         self.state.put_applied(&mut batch, self.group, &applied)?;
-        self.state.write_around(self.group, batch)
+        Ok(batch)
     }
 
     fn apply_commands(&self, commands: &Entry) -> Result<AppliedEntry, Fault> {
@@ -211,7 +212,9 @@ impl GroupMachine {
             SystemEntry::Digest { id, range } => {
                 let digests = &self.context.digests;
                 digests.begin_digest(&self.state, self.group, applied, *id, range.clone());
-                Vec::new()
+                self.state
+                    .write_raft_data(self.group, self.finish_batch(batch, applied)?)?;
+                return Ok(Vec::new());
             }
             SystemEntry::RestoreBegin { .. }
             | SystemEntry::RestorePart { .. }
@@ -220,7 +223,8 @@ impl GroupMachine {
                 postcard::to_stdvec(&state).expect("states always encode")
             }
         };
-        self.write_batch(batch, applied)?;
+        self.state
+            .write_around(self.group, self.finish_batch(batch, applied)?)?;
         self.note_restoring()?;
         Ok(reply)
     }

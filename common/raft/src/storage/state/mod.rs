@@ -8,6 +8,7 @@
 //! leaves an older state. The log still has all later entries, because a purge follows the flush.
 
 mod apply_view;
+mod change_marks;
 mod checkpoint;
 mod compaction;
 mod db;

@@ -2,15 +2,22 @@
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use crate::storage::kv::{DB, ReadOptions, SnapshotWithThreadMode};
+use crate::storage::kv::{DB, ReadOptions, SnapshotWithThreadMode, is_incomplete};
 use eggs_machine::{Fault, Over, Scan, ScanDirection, StoreRead, Table, Visit};
 use eggs_proto::GroupId;
 
 use super::StateDb;
+use super::compaction::RUN_ROWS_MIN;
 use super::db::INSTALLING;
 use super::group_cache::GroupCache;
 use super::write_buffer::WriteBuffer;
+
+/// A scan that takes longer than this for each row has lost time at deleted ones.
+const ROW_TIME: Duration = Duration::from_micros(10);
+/// The range that a scan reports ends after so many rows, so that its compaction stays small.
+const REPORTED_ROWS_MAX: u32 = 2048;
 
 /// A view of one group's tables: a snapshot, or the newest rows.
 pub(crate) struct GroupView<'a> {
@@ -124,32 +131,95 @@ impl StoreRead for StoredRows<'_, '_> {
             return Ok(());
         }
         let view = self.0;
-        let mut options = view.scan_options();
-        options.set_iterate_lower_bound(group_key(view.group, scan.from));
-        let upper = match scan.until {
+        let until = match scan.until {
             Some(until) => group_key(view.group, until),
             None => group_end(view.group)?.to_vec(),
         };
-        options.set_iterate_upper_bound(upper);
+        let mut left = [group_key(view.group, scan.from), until];
+        while !self.scan_keys(scan, &mut left, RUN_ROWS_MIN, visit)? {
+            if self.scan_past_run(scan, &mut left, visit)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl StoredRows<'_, '_> {
+    /// Steps over the run of deleted rows at the start of `left`, visits a limited number of rows,
+    /// and reports their range. Returns true if the scan has ended.
+    fn scan_past_run(
+        &self,
+        scan: Scan<'_>,
+        left: &mut [Vec<u8>; 2],
+        visit: &mut Visit<'_>,
+    ) -> Result<bool, Fault> {
+        let (began, mut met) = (Instant::now(), left.clone());
+        let mut rows = 0;
+        self.scan_keys(scan, left, 0, &mut |key, value| {
+            visit(key, value)?;
+            rows += 1;
+            match rows < REPORTED_ROWS_MAX {
+                true => ControlFlow::Continue(()),
+                false => ControlFlow::Break(()),
+            }
+        })?;
+        match scan.direction {
+            ScanDirection::Forward => met[1].clone_from(&left[0]),
+            ScanDirection::Backward => met[0].clone_from(&left[1]),
+        }
+        let lost = began.elapsed().saturating_sub(ROW_TIME * rows);
+        self.0.state.deleted_runs.report(scan.table, met, lost);
+        Ok(rows < REPORTED_ROWS_MAX)
+    }
+
+    /// Visits the rows from one key of the store until before another, and takes those that it has
+    /// passed out of that range. Returns false if it has given up at a run of `deleted_max` deleted
+    /// rows. With zero, it never does.
+    fn scan_keys(
+        &self,
+        scan: Scan<'_>,
+        [from, until]: &mut [Vec<u8>; 2],
+        deleted_max: u64,
+        visit: &mut Visit<'_>,
+    ) -> Result<bool, Fault> {
+        let view = self.0;
+        let mut options = view.scan_options();
+        options.set_iterate_lower_bound(from.clone());
+        options.set_iterate_upper_bound(until.clone());
+        options.set_max_skippable_internal_keys(deleted_max);
         let family = view.state.family(scan.table)?;
         let mut iterator = view.state.db.raw_iterator_cf_opt(family, options);
         match scan.direction {
             ScanDirection::Forward => iterator.seek_to_first(),
             ScanDirection::Backward => iterator.seek_to_last(),
         }
-        while let Some((key, value)) = iterator.item() {
-            let key = key
+        while let Some((full, value)) = iterator.item() {
+            let (passed, successor): (_, &[u8]) = match scan.direction {
+                ScanDirection::Forward => (&mut *from, &[0]),
+                ScanDirection::Backward => (&mut *until, &[]),
+            };
+            passed.clear();
+            passed.extend_from_slice(full);
+            passed.extend_from_slice(successor);
+            let key = full
                 .get(2..)
                 .ok_or_else(|| Fault::Damaged("a key without a group".into()))?;
             if visit(key, value).is_break() {
-                return Ok(());
+                return Ok(true);
             }
             match scan.direction {
                 ScanDirection::Forward => iterator.next(),
                 ScanDirection::Backward => iterator.prev(),
             }
         }
-        iterator.status().map_err(store_fault)
+        match (iterator.status(), scan.direction) {
+            (Err(cause), _) if is_incomplete(&cause) && deleted_max > 0 => return Ok(false),
+            (Err(cause), _) => return Err(store_fault(cause)),
+            (Ok(()), ScanDirection::Forward) => from.clone_from(until),
+            (Ok(()), ScanDirection::Backward) => until.clone_from(from),
+        }
+        Ok(true)
     }
 }
 

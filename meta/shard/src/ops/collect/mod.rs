@@ -10,4 +10,5 @@ pub(super) mod collect_version;
 mod destroy_transient;
 mod drop_reference;
 mod garbage_erased;
+mod queue_versions;
 mod remove_directory;

@@ -10,6 +10,7 @@ use eggs_proto::{
     ACL_MASK, InodeId, InvalidArgument, MODE_MASK, Refusal, SPECIAL_MASK, xattrs_fit,
 };
 
+use crate::keys::snapshot::CopySeries;
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::snapshot::{CopyRecord, FrozenBody, FrozenRecord};
 use crate::result::OpResult;
@@ -113,6 +114,8 @@ fn freeze_directory(
     image: InodeImage,
     inherited: Option<CopyRecord>,
 ) -> OpResult<InodeId> {
+    let (tree, source) = (snapshot.tree, image.attributes.inode);
+    state.begin_edges(CopySeries { tree, source }, snapshot.number())?;
     let (id, parent) = if image.attributes.inode == snapshot.tree {
         if !state.read().catalog(snapshot.tree)?.contains(snapshot) {
             return Err(Refusal::NoSnapshot.into());

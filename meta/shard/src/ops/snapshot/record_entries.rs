@@ -34,6 +34,8 @@ struct OpenCopy {
     dir: FrozenDirectory,
     /// The number of the copy before it.
     previous: Option<u64>,
+    /// Whether the entries that it starts and ends get rows for that.
+    has_edges: bool,
 }
 
 fn record_directory(
@@ -77,12 +79,21 @@ fn open_copy(state: &ShardState<'_>, snapshot: SnapshotId, id: InodeId) -> OpRes
         return Err(Refusal::NoSnapshot.into());
     }
     let previous = copies.get(1).map(|it| it.range.first.number());
-    Ok(OpenCopy { dir, previous })
+    let has_edges = previous.is_some() && read.edges_since(dir.series)?.is_some();
+    Ok(OpenCopy {
+        dir,
+        previous,
+        has_edges,
+    })
 }
 
 fn record_name(
     state: &mut ShardState<'_>,
-    OpenCopy { dir, previous }: OpenCopy,
+    OpenCopy {
+        dir,
+        previous,
+        has_edges,
+    }: OpenCopy,
     name: &Name,
     known: Option<FoundEntry>,
     target: &EntryTarget,
@@ -112,10 +123,16 @@ fn record_name(
         }
         EntryTarget::Inode(inode) => Some((inode.at_position(0), None)),
     };
+    let put = |state: &mut ShardState<'_>, entry| {
+        state.put_entry(series, name, entry);
+        if has_edges {
+            state.add_edge(series, name, entry);
+        }
+    };
     match known {
         Some(mut known) if previous.is_some_and(|previous| known.first <= previous) => {
             known.record.end = Some(number);
-            state.put_entry(series, name, known);
+            put(state, known);
         }
         Some(unused) => state.remove_entry(series, name, unused)?,
         None => {}
@@ -123,7 +140,7 @@ fn record_name(
     if let Some((inode, source)) = new {
         let (first, end) = (number, None);
         let record = EntryRecord { end, inode, source };
-        state.put_entry(series, name, FoundEntry { first, record });
+        put(state, FoundEntry { first, record });
     }
     Ok(())
 }

@@ -6,7 +6,7 @@
 use eggs_proto::Refusal;
 use eggs_proto::shard::{JobProgress, ReleaseSnapshot};
 
-use crate::keys::snapshot::{CopySeries, SnapshotSection};
+use crate::keys::snapshot::CopySeries;
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::snapshot::MemberRecord;
 use crate::result::OpResult;
@@ -34,7 +34,12 @@ impl Operation for ReleaseSnapshot {
                 state.set_copy(range.first, source, None);
             }
             let left = if source.is_directory() {
-                release_directory(state, CopySeries { tree, source }, member, &mut budget)?
+                release_directory(
+                    state,
+                    (CopySeries { tree, source }, range.first.number()),
+                    member,
+                    &mut budget,
+                )?
             } else {
                 state.release_frozen_file(member.frozen)?;
                 None
@@ -51,16 +56,14 @@ impl Operation for ReleaseSnapshot {
 /// Returns the member if a part of the directory's entries is still unchecked.
 fn release_directory(
     state: &mut ShardState<'_>,
-    series: CopySeries,
+    copy: (CopySeries, u64),
     MemberRecord { frozen, unswept }: MemberRecord,
     budget: &mut usize,
 ) -> OpResult<Option<MemberRecord>> {
-    let from = unswept.unwrap_or_else(|| {
+    if unswept.is_none() {
         state.set_frozen(frozen, None);
-
-        series.prefix(SnapshotSection::Entries)
-    });
-    let unswept = state.sweep_entries(series, from, budget)?;
+    }
+    let unswept = state.sweep_entries(copy, unswept, budget)?;
     Ok(unswept
         .is_some()
         .then_some(MemberRecord { frozen, unswept }))

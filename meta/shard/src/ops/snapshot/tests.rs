@@ -80,14 +80,16 @@ impl Bench {
         (id, changed)
     }
 
-    fn release(&mut self, snapshot: SnapshotId) {
+    /// Returns the number of requests.
+    fn release(&mut self, snapshot: SnapshotId) -> usize {
         let _may_have_expired = self.update(snapshot, SnapshotUpdate::Delete);
         let finished = ShardReply::Progress(JobProgress { finished: true });
         let copy = StateReader::new(ShardId(0), &self.store)
             .own_copy(snapshot, snapshot.tree)
             .unwrap();
         let range = copy.map_or(snapshot.rest_of_chain(), |it| it.range);
-        while self.serve(ReleaseSnapshot { range }).unwrap() != finished {}
+        let is_last = |_: &usize| self.serve(ReleaseSnapshot { range }).unwrap() == finished;
+        (1..).find(is_last).unwrap()
     }
 
     /// Removes a name and its old versions.
@@ -194,6 +196,45 @@ fn snapshots_keep_each_state_of_a_file_and_record_only_changes() {
         bench.release(kept.remove(kept.len() / 2).0);
     }
     assert_eq!(bench.usage().files, 4);
+}
+
+/// Each request reads three rows here. The first snapshots of the longer runs are of 0.3.0.
+#[test]
+fn release_costs_what_a_snapshot_alone_has() {
+    for (order, old) in [
+        ([0, 1, 2], 0),
+        ([1, 0, 2], 0),
+        ([2, 1, 0], 0),
+        ([0, 2, 1], 1),
+        ([2, 1, 0], 2),
+    ] {
+        let mut bench = Bench::new();
+        let newest = std::mem::replace(&mut bench.map.level, eggs_proto::FeatureLevel::FIRST);
+        for number in 0..30 {
+            bench.create_file(&format!("f{number}"));
+        }
+        let ids = [0, 1, 2].map(|round| {
+            if round == old {
+                bench.map.level = newest;
+            }
+            bench.create_file(&format!("only{round}"));
+            let id = bench.snapshot(&format!("s{round}")).0;
+            bench.purge(&format!("only{round}"));
+            id
+        });
+        for (done, round) in (1..).zip(order) {
+            let requests = bench.release(ids[round]);
+            assert!(
+                requests == 1 || done == 3 || old > 0,
+                "{requests} for {round} of {order:?}"
+            );
+            assert_eq!(bench.usage().files, 33 - done, "{round} of {order:?}");
+        }
+        assert_eq!(
+            bench.snapshot_keys(),
+            [SnapshotSection::Catalogs.key(&[ROOT])]
+        );
+    }
 }
 
 #[test]
@@ -344,8 +385,9 @@ fn fsck_notices_the_loss_of_any_row_but_a_catalog() {
     bench.snapshot("s");
     bench.purge("big");
     let keys = bench.snapshot_keys();
-    assert_eq!(keys.len(), 13);
-    for key in &keys[1..] {
+    assert_eq!(keys.len(), 14);
+    // Without the last one, a release reads all entries, as in 0.3.0.
+    for key in &keys[1..13] {
         let mut damaged = bench.store.clone();
         damaged.delete(SNAPSHOTS, key);
         let codes = [FindingCode::SnapshotDamaged, FindingCode::SnapshotIndex];

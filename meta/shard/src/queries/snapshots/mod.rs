@@ -27,6 +27,7 @@ pub(crate) fn read_only_subject(query: &Q) -> Option<InodeId> {
         | Q::Owners { .. }
         | Q::TestLock { .. }
         | Q::Catalog { .. }
+        | Q::Schedule { .. }
         | Q::Settings { .. }
         | Q::Policies { .. }
         | Q::Forms { .. }
@@ -35,6 +36,7 @@ pub(crate) fn read_only_subject(query: &Q) -> Option<InodeId> {
         Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }
+        | Q::QueuedVersions { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::VisitCatalogs { .. }

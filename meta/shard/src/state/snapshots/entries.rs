@@ -162,43 +162,62 @@ impl ShardState<'_> {
         for key in entry_keys(series, name, entry) {
             self.store.delete(SNAPSHOTS, &key);
         }
+        for edge in entry.edges() {
+            self.store
+                .delete(SNAPSHOTS, &key::edge(series, edge, name, entry.first));
+        }
         match entry.record.source {
             Some(_) => self.release_frozen_file(entry.record.inode),
             None => Ok(()),
         }
     }
 
-    /// Removes the entries that no copy has, from the key `from` on. Each row takes one from
-    /// `budget`. Returns the key to continue from, if the budget has run out.
+    /// Removes the entries that no copy has, after the release of the copy `number`. It continues
+    /// at the key `from`, if there is one. Each row takes one from `budget`. Returns the key to
+    /// continue from, if the budget has run out.
     pub(crate) fn sweep_entries(
         &mut self,
-        series: CopySeries,
-        from: Vec<u8>,
+        (series, number): (CopySeries, u64),
+        from: Option<Vec<u8>>,
         budget: &mut usize,
     ) -> Result<Option<Vec<u8>>, Fault> {
-        let mut copies = self.read().copies_from(series, 0, usize::MAX)?;
+        let read = self.read();
+        let copies = read.copies_from(series, 0, usize::MAX)?;
+        let mut kept = Vec::from_iter(copies.iter().map(|it| it.range.first.number()));
         if planted(Bug::SharedEntryReleased) {
-            copies.pop();
+            kept.pop();
         }
-        let prefix = series.prefix(SnapshotSection::Entries);
-        let range = KeyRange::with_prefix(SNAPSHOTS, &prefix, from);
+        let next_kept = |from: u64| kept.get(kept.partition_point(|it| *it < from)).copied();
+        let from = from.map_or_else(|| read.first_to_sweep(series, number, &kept), Ok)?;
+        let section = SnapshotSection::of_key(&from)?;
+        let mut range = KeyRange::with_prefix(SNAPSHOTS, &series.prefix(section), from);
+        if let Some(next) = next_kept(number).filter(|_| section == SnapshotSection::Ends) {
+            range.until = Some(series.bound(section, &(next + 1).to_be_bytes()));
+        }
         let (mut unused, mut rest) = (Vec::new(), None);
-        visit_range::<Fault>(self.read().store, &range, |key, value| {
+        visit_range::<Fault>(read.store, &range, |key, value| {
             if *budget == 0 {
                 rest = Some(key.to_vec());
                 return Ok(ControlFlow::Break(()));
             }
             *budget -= 1;
-            let (_, position, first) = key::parse_entry(key)?;
-            let record: EntryRecord = from_bytes(value)?;
-            let next = copies.get(copies.partition_point(|it| it.range.first.number() < first));
-            if !next.is_some_and(|it| record.is_in(first, it.range.first.number())) {
-                unused.push((key::parse_hashed(position)?.1, FoundEntry { first, record }));
-            }
+            let found = if section == SnapshotSection::Entries {
+                let ((_, position, first), record) = (key::parse_entry(key)?, from_bytes(value)?);
+                Some((key::parse_hashed(position)?.1, FoundEntry { first, record }))
+            } else {
+                read.entry_of_edge(key)?
+            };
+            unused.extend(found.filter(|(_, FoundEntry { first, record })| {
+                !next_kept(*first).is_some_and(|next| record.is_in(*first, next))
+            }));
             Ok(ControlFlow::Continue(()))
         })?;
         for (name, entry) in unused {
             self.remove_entry(series, &name, entry)?;
+        }
+        if copies.is_empty() {
+            self.store
+                .delete(SNAPSHOTS, &series.prefix(SnapshotSection::EdgesSince));
         }
         Ok(rest)
     }

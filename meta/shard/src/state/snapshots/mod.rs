@@ -3,12 +3,13 @@
 //! **Invariant:** a frozen inode exists only while a member or an entry of this shard refers to it.
 //! So the shard decides alone what it still needs.
 
+mod edges;
 mod entries;
 mod holds;
 mod members;
 
 use eggs_machine::Fault;
-use eggs_proto::snapshot::{CHAIN_LENGTH, SnapshotCatalog};
+use eggs_proto::snapshot::{CHAIN_LENGTH, KeptPeriods, SnapshotCatalog, ThinnedSchedule};
 use eggs_proto::{InodeId, InodeKind, Refusal};
 
 pub(crate) use entries::{FoundEntry, FrozenDirectory, entry_keys};
@@ -17,7 +18,7 @@ pub(crate) use holds::{held_sums, part_ranges};
 use super::{ShardState, StateReader};
 use crate::keys::SNAPSHOTS;
 use crate::keys::snapshot::SnapshotSection;
-use crate::records::snapshot::{CatalogRecord, FrozenRecord};
+use crate::records::snapshot::{CatalogRecord, FrozenRecord, PeriodsRecord};
 use crate::result::OpResult;
 
 impl StateReader<'_> {
@@ -25,6 +26,14 @@ impl StateReader<'_> {
     pub(crate) fn catalog(self, tree: InodeId) -> Result<SnapshotCatalog, Fault> {
         let stored = self.get(SNAPSHOTS, &SnapshotSection::Catalogs.key(&[tree]))?;
         Ok(stored.map_or_else(SnapshotCatalog::default, |CatalogRecord(it)| it))
+    }
+
+    /// The schedule of a directory, with its periods.
+    pub(crate) fn schedule(self, tree: InodeId) -> Result<Option<ThinnedSchedule>, Fault> {
+        let stored = self.get(SNAPSHOTS, &SnapshotSection::Periods.key(&[tree]))?;
+        let periods = stored.map_or_else(KeptPeriods::default, |PeriodsRecord(it)| it);
+        let schedule = self.catalog(tree)?.schedule;
+        Ok(schedule.map(|schedule| ThinnedSchedule { schedule, periods }))
     }
 
     /// A frozen inode of this shard, if it exists.
@@ -49,12 +58,21 @@ impl ShardState<'_> {
         catalog: SnapshotCatalog,
     ) -> Result<(), Fault> {
         let key = SnapshotSection::Catalogs.key(&[tree]);
+        if catalog.schedule.is_none() {
+            self.set_periods(tree, KeptPeriods::default());
+        }
         if catalog == SnapshotCatalog::default() {
             self.store.delete(SNAPSHOTS, &key);
         } else {
             self.put(SNAPSHOTS, &key, &CatalogRecord(catalog));
         }
         self.note_snapshot_change()
+    }
+
+    /// Writes the periods for which the schedule of a directory keeps snapshots.
+    pub(crate) fn set_periods(&mut self, tree: InodeId, periods: KeptPeriods) {
+        let record = (periods != KeptPeriods::default()).then_some(PeriodsRecord(periods));
+        self.set_snapshot_row(&SnapshotSection::Periods.key(&[tree]), record.as_ref());
     }
 
     /// Returns true if a lost state may have used the further numbers of a frozen directory.

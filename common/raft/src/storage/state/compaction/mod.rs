@@ -18,8 +18,11 @@ use tokio::task::JoinHandle;
 use super::StateDb;
 use super::view::store_fault;
 use crate::storage::blocking::spawn_blocking;
+use deleted_runs::RunCompactor;
+pub(crate) use deleted_runs::{DeletedRuns, RUN_ROWS_MIN};
 use load::LoadMonitor;
 
+mod deleted_runs;
 mod load;
 
 /// Level 0 files that trigger a compaction under load.
@@ -32,12 +35,14 @@ const FILES_WHEN_IDLE: u64 = 2;
 pub(crate) struct CompactionPolicy {
     load: LoadMonitor,
     changing: Option<JoinHandle<()>>,
+    runs: RunCompactor,
 }
 
 impl CompactionPolicy {
-    /// Adjusts the triggers to the load. Call it once per round.
+    /// Adjusts the triggers to the load, and drops runs of deleted rows. Call it once per round.
     pub(crate) fn adjust_triggers(&mut self, state: &Arc<StateDb>) {
         let idle = self.load.is_idle(state.row_counts());
+        self.runs.compact_next(state, idle);
         if self.changing.as_ref().is_some_and(|it| !it.is_finished()) {
             return;
         }

@@ -1,12 +1,13 @@
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
-use eggs_machine::{Changes, StoreRead as _};
+use eggs_machine::{Changes, Scan, ScanDirection, StoreRead as _};
 use eggs_proto::GroupId;
 
 use super::load::{BUSY_READ, IDLE_ROUNDS};
 use super::*;
-use crate::storage::state::GroupReader;
 use crate::storage::state::group_cache::RowCounts;
+use crate::storage::state::{GroupReader, GroupView};
 use crate::storage::tests::{TABLES, log_id, open_state};
 
 /// Writes a row to every table and flushes, `times` times.
@@ -24,7 +25,7 @@ fn flush(state: &StateDb, times: u64) {
 }
 
 /// Waits for a compaction, which RocksDB runs in the background without a notification.
-fn eventually(what: &str, is_so: impl Fn() -> bool) {
+fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
     let began = Instant::now();
     while !is_so() {
         assert!(began.elapsed() < Duration::from_secs(60), "{what}");
@@ -173,4 +174,44 @@ fn idle_compaction_skips_reply_tables() {
             .trigger_changes(true)
             .contains(&TriggerChange::Early(TABLES[0].table))
     );
+}
+
+#[tokio::test]
+async fn scans_cross_runs_of_deleted_rows_and_have_them_compacted() {
+    const ROWS: u64 = 30_000;
+    let dir = tempfile::tempdir().unwrap();
+    let (state, table) = (open_state(dir.path()), TABLES[0].table);
+    let kept = [5, 6, 10_000, 20_000];
+    for (index, value) in [(1, Some(&b"row"[..])), (2, None)] {
+        let mut changes = Changes::default();
+        for number in (0..ROWS).filter(|it| value.is_some() || !kept.contains(it)) {
+            changes.set(table, &number.to_be_bytes(), value);
+        }
+        state
+            .append_changes(GroupId(7), changes, log_id(index))
+            .unwrap();
+        state.flush_blocking().unwrap();
+    }
+    let scan = |direction| {
+        let (mut found, scan) = (Vec::new(), Scan::forward(table, &[], None));
+        let view = GroupView::capture(&state, GroupId(7));
+        let visit = &mut |key: &[u8], _: &[u8]| {
+            found.push(u64::from_be_bytes(key.try_into().unwrap()));
+            ControlFlow::Continue(())
+        };
+        view.scan(Scan { direction, ..scan }, visit).unwrap();
+        found
+    };
+    let stored_rows = || -> u64 {
+        let files = state.db.live_files().unwrap();
+        files.iter().map(|file| file.num_entries).sum()
+    };
+    assert!(stored_rows() > ROWS);
+    assert_eq!(scan(ScanDirection::Backward), [20_000, 10_000, 6, 5]);
+    let mut runs = RunCompactor::default();
+    eventually("compacted", || {
+        assert_eq!(scan(ScanDirection::Forward), kept);
+        runs.compact_next(&state, true);
+        stored_rows() < 20
+    });
 }
