@@ -65,6 +65,7 @@ mod shard_visit;
 mod snapshots;
 mod stats;
 mod transients;
+mod unused;
 mod version_pages;
 mod versions;
 mod worker;

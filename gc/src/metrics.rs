@@ -27,6 +27,8 @@ metric_table! {
             "Bytes read for the digests of scheduled snapshots";
         pub(crate) schedule_failures: Counter = "eggs_gc_schedule_failures_total",
             "Failed attempts to take, digest or prune scheduled snapshots";
+        pub(crate) expired_files: Counter = "eggs_gc_expired_files_total",
+            "Unused files turned into old versions";
         blocks: Counter = "eggs_gc_erased_blocks_total", "Blocks erased";
         bytes: Counter = "eggs_gc_erased_bytes_total", "Bytes of erased blocks";
         failures: Counter = "eggs_gc_failures_total", "Requests that failed";

@@ -31,6 +31,7 @@ use crate::pass::{self, PassMemory, PassResult};
 use crate::planning::{KnownSchedules, PassSchedule};
 use crate::review::review_loop;
 use crate::scheduler::schedule_loop;
+use crate::unused::unused_loop;
 use crate::worker::run_worker;
 
 /// Time between attempts to connect to the registry.
@@ -91,12 +92,13 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
         let wakeups = Wakeups::default();
         tokio::join!(
             all.report_loop(&client, node, &table),
-            // Schedules delete snapshots and write to shards, so they pause with collection.
+            // Schedules and expiry delete, and write to shards, so they pause with collection.
             collect.run_pausable(async || {
                 let (found, schedules) = watch::channel(KnownSchedules::new());
                 tokio::join!(
                     collect_loop(&remote, cadence, collect, &table, &found),
                     Box::pin(schedule_loop(&client, &remote, schedules, &table)),
+                    Box::pin(unused_loop(&client, &remote, &table)),
                 );
             }),
             draft_loop(&remote),

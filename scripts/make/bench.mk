@@ -65,6 +65,9 @@ bench-mirror: bench-programs ## snapshot and mirror of 100,000 files, beside rcl
 bench-scale: bench-programs ## registry, shards and collector with 10, 100 and 1,000 hosts; SCALE="--hosts 100" for less
 	$(BENCH) scale $(SCALE)
 
+bench-site: bench-programs ## backup, restore, restart, repair and more with ten million files; SITE="--files 1000000" for less
+	$(BENCH) site $(SITE)
+
 # The link decides its results, so the quick build is enough.
 bench-links: override MEASURED = quick
 bench-links: tools ## a mount behind links of 20 to 1,000 Mbit/s, beside plain TCP; needs root

@@ -35,6 +35,7 @@ mod replicas;
 mod report;
 mod round;
 mod scale;
+mod site;
 mod tenants;
 mod workloads;
 
@@ -97,6 +98,8 @@ enum BenchCommand {
     Mirror(mirror::MirrorPlan),
     /// What the servers spend on 10, 100 and 1,000 hosts.
     Scale(scale::ScalePlan),
+    /// Backup, restore, restart, repair and more in a cluster that is old and full.
+    Site(site::SitePlan),
     /// A mount behind links of 20 to 1,000 Mbit/s, beside plain TCP. Needs root.
     Links(links::LinksPlan),
     /// One of the clients of `mount`.
@@ -156,6 +159,7 @@ fn main() -> Result<()> {
         Some(BenchCommand::Repair(plan)) => repair::measure(plan, &runtime, &mut report)?,
         Some(BenchCommand::Mirror(plan)) => mirror::measure(plan, &runtime, &mut report)?,
         Some(BenchCommand::Scale(plan)) => scale::measure(plan, &runtime, &mut report)?,
+        Some(BenchCommand::Site(plan)) => site::measure(plan, &runtime, &mut report)?,
         Some(BenchCommand::Links(plan)) => links::measure(plan, args.seconds, &mut report)?,
         Some(BenchCommand::Tenants(plan)) => {
             tenants::measure(plan, args.seconds, &runtime, &mut report)?

@@ -77,6 +77,7 @@ fn answer(
         ShardRequest::Lease(_) => return Ok(ShardReply::Leased(None)),
         ShardRequest::AwaitRecall(_) => return Ok(ShardReply::Recall(None)),
         ShardRequest::Leases(_) => return Ok(ShardReply::ManyLeased(Vec::new())),
+        ShardRequest::ReadLog(_) => return Ok(ShardReply::Done),
         ShardRequest::QuietShards => return Ok(ShardReply::Quiet(Vec::new())),
         ShardRequest::Quotas(_) => return Ok(ShardReply::Quotas(Vec::new())),
     };

@@ -166,6 +166,7 @@ impl SimCluster {
                 }
             }
             ShardRequest::Lease(wanted) => Ok(self.grant_lease(&wanted)?),
+            ShardRequest::ReadLog(_) => Ok(ShardReply::Done),
             ShardRequest::QuietShards => Ok(ShardReply::Quiet(Vec::new())),
             ShardRequest::Leases(all) => {
                 let grant = |wanted| match self.grant_lease(wanted) {

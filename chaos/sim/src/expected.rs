@@ -500,6 +500,11 @@ pub const UNREACHABLE_CHANGES: &[(&str, &str)] = &[
     ),
     ("ScheduleThinned", "as ScheduleSnapshots"),
     (
+        "RecordUses",
+        "no directory has a policy on use: chaos/harness",
+    ),
+    ("ExpireFile", "as RecordUses"),
+    (
         "QueueVersions",
         "no directory has so many old versions: the tests of gc do",
     ),

@@ -44,6 +44,7 @@ impl World {
             }
             | ShardRequest::Leases(_)
             | ShardRequest::QuietShards
+            | ShardRequest::ReadLog(_)
             | ShardRequest::Quotas(_) => return Err(CallError::Malformed),
             ShardRequest::Query { query, .. } => {
                 let answer = self.shard_query(to, shard, query, arrived.origin)?;
@@ -157,6 +158,7 @@ impl World {
                 | ShardRequest::AwaitRecall(_)
                 | ShardRequest::Leases(_)
                 | ShardRequest::QuietShards
+                | ShardRequest::ReadLog(_)
                 | ShardRequest::Quotas(_),
             ) => Err(CallError::Malformed),
             (Err(error), _) => Err(error),

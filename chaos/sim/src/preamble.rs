@@ -153,6 +153,7 @@ impl World {
                     | ShardRequest::AwaitRecall(_)
                     | ShardRequest::Leases(_)
                     | ShardRequest::QuietShards
+                    | ShardRequest::ReadLog(_)
                     | ShardRequest::Quotas(_) => StepOutcome::Refused(Refusal::Unsupported),
                 }
             } else {

@@ -38,6 +38,7 @@ pub(crate) async fn connect(args: &GlobalOptions) -> Result<Client, VerbFailure>
     let (registry, credentials, known) = resolve_access(args)?;
     let mut config = ClientConfig::new(registry, credentials, "eggscli");
     config.read_from = args.read_from;
+    config.reports_reads = args.reports_reads;
     config.timeout = args.timeout;
     config.connect_timeout = config.connect_timeout.min(config.timeout);
     config.cache = open_cache(args)?;

@@ -61,6 +61,9 @@ pub(crate) struct GlobalOptions {
     /// the trace ID that is printed.
     #[arg(long, global = true)]
     pub(crate) trace: bool,
+    /// Whether reads count as uses of their files. Those of backups and mirrors do not.
+    #[arg(skip)]
+    pub(crate) reports_reads: bool,
 }
 
 /// Whether a verb connects with the cluster secret, which grants all rights of a server.

@@ -49,8 +49,12 @@ impl CommandSession {
         })
     }
 
-    /// Flushes the disk cache. Returns the cluster map, which is empty if the verb never connected.
+    /// Flushes the disk cache and the reports of reads. Returns the cluster map, which is empty if
+    /// the verb never connected.
     pub(crate) async fn close(&self) -> Arc<ClusterMap> {
+        if let Some(client) = self.client.get() {
+            client.flush_reads().await;
+        }
         if let Some(cache) = self.client.get().and_then(Client::cache) {
             cache.wait_for_writes(CACHE_SETTLES).await;
         }

@@ -105,6 +105,7 @@ pub async fn run(args: CommandLine) -> ExitCode {
 async fn run_verb(command: CommandLine) -> Result<ExitStatus, VerbFailure> {
     let CommandLine { mut options, verb } = command;
     options.select_secret(verb.secret_use())?;
+    options.reports_reads = matches!(&verb, CliVerb::Files(verb) if verb.uses_files());
     let session = CommandSession::new(options);
     match verb {
         CliVerb::Files(FileVerb::Snapshot(SnapshotVerb::Digest(args))) if args.local => {

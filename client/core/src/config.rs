@@ -41,6 +41,9 @@ pub struct ClientConfig {
     /// They save requests. But after its process has ended, they delay other clients' changes of
     /// these directories by up to five seconds. So only mounts accept them. Default: false.
     pub accepts_long_leases: bool,
+    /// Whether reading a file counts as its use under a policy on use. A backup turns this off.
+    /// Default: true, unless the credentials are those of a server process.
+    pub reports_reads: bool,
     /// A simulated network in place of TCP. Default: none.
     pub network: Option<std::sync::Arc<dyn eggs_rpc::MemoryNetwork>>,
 }
@@ -54,6 +57,7 @@ impl ClientConfig {
     ) -> Self {
         Self {
             registry: registry.into_iter().map(Into::into).collect(),
+            reports_reads: credentials.subject().process_role().is_none(),
             credentials,
             program: program.to_owned(),
             timeout: Duration::from_secs(30),

@@ -121,6 +121,7 @@ mod error;
 mod flow;
 mod frozen_cache;
 mod health;
+mod last_use;
 mod leases;
 pub mod maintenance;
 mod memory_cache;
@@ -146,6 +147,7 @@ pub use client::Client;
 pub use config::ClientConfig;
 pub use cut::{ConsistentCut, CutPurpose, PinnedGroups};
 pub use error::{ClientError, ClosedReason};
+pub use last_use::{SurveyObserver, UnusedEntry, UnusedSearch};
 pub use leases::{ChangeQueue, QueueNeed, boot_time};
 pub use namespace::{
     ClassStatistics, CommitTurn, POLICY_LIFETIME, Page, RenameEntry, Statistics, VersionPage,

@@ -249,6 +249,7 @@ fn client_config(arguments: &Arguments, cache: Option<ReadCache>) -> anyhow::Res
     let (registry, secret) = (arguments.registry.clone(), arguments.secret_file.as_deref());
     let mut config = ClientConfig::from_secret_file(registry, secret, "eggsfuse")?;
     config.accepts_long_leases = true;
+    config.reports_reads = false; // it reports opens, because the kernel answers many reads
     config.read_from = arguments.read_from;
     config.cache = cache;
     config.memory_bytes = arguments.memory.unwrap_or(config.memory_bytes);

@@ -39,6 +39,9 @@ pub(crate) struct ClientState {
     /// Keeps an earlier fetch of identities and settings from overwriting a later one.
     pub(crate) fetching_identities: tokio::sync::Mutex<()>,
     pub(crate) settings: ArcSwap<ClusterSettings>,
+    /// `None` until a server has fetched them.
+    pub(crate) tracked_trees: ArcSwapOption<Vec<eggs_proto::last_use::TrackedTree>>,
+    pub(crate) heard_tracking: crate::use_tracking::HeardTracking,
     /// Only of a restricted client.
     pub(crate) pace: OnceLock<ClientPace>,
     pub(crate) leaders: LeaderCache,
@@ -73,6 +76,8 @@ impl ClusterClient {
                 identities: ArcSwapOption::empty(),
                 fetching_identities: tokio::sync::Mutex::default(),
                 settings: ArcSwap::default(),
+                tracked_trees: ArcSwapOption::empty(),
+                heard_tracking: Default::default(),
                 pace: OnceLock::new(),
                 leaders: LeaderCache::new(),
                 replica_health: ReplicaHealth::default(),

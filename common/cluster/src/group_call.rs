@@ -110,6 +110,35 @@ impl ClusterClient {
         fallible_step(name, calling).await
     }
 
+    /// Sends a request to one replica, whether it leads or not, until it answers or the deadline
+    /// passes.
+    pub async fn call_replica<T: DeserializeOwned>(
+        &self,
+        node: NodeId,
+        call: &GroupCall,
+        deadline: Deadline,
+    ) -> Result<T, GroupError> {
+        let what = || format!("{node}, which has a replica of {}", call.group);
+        let (mut backoff, mut cause) = (Backoff::new(), "it is not in the cluster map".to_owned());
+        while let Some(timeout) = deadline.attempt_timeout(call.attempt) {
+            if let Some(target) = routing::target(&self.map(), node) {
+                match self.try_call(call, target, timeout).await {
+                    Ok(reply) => {
+                        let answer = decode::<CallResult<T>>(&reply).ok().and_then(Result::ok);
+                        return answer.ok_or_else(|| GroupError::Protocol { what: what() });
+                    }
+                    Err(failure) => cause = describe_failure(&failure),
+                }
+            }
+            self.refresh_soon();
+            backoff.pause(deadline).await;
+        }
+        Err(GroupError::Unreachable {
+            what: what(),
+            cause,
+        })
+    }
+
     /// Returns the encoded reply, so that one copy of this code serves all types of replies.
     fn call_until_decided<'a>(
         &'a self,
@@ -261,6 +290,9 @@ impl ClusterClient {
         let (kind, none) = (call.kind, Bytes::new());
         let reply = self.rpc().call(target.address, kind, timeout, body, none);
         let reply = reply.await.map_err(AttemptFailure::Rpc)?;
+        if kind == MessageKind::Shard {
+            self.state.heard_tracking.learn_from(&reply.payload);
+        }
         // An error has the same bytes for each type of reply.
         match decode::<CallResult<()>>(&reply.body) {
             Ok(Err(error)) => Err(AttemptFailure::Call(error)),

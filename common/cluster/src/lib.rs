@@ -40,6 +40,7 @@ mod replica_move;
 mod report;
 mod routing;
 mod settings;
+mod use_tracking;
 
 pub use agreed_date::agreed_date;
 pub use client::ClusterClient;

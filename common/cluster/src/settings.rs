@@ -34,7 +34,10 @@ impl ClusterClient {
         let has_quota = self.map().quotas.iter().any(|quota| quota.dir == dir);
         let all = self.state.settings.load();
         let is_locked = all.retention_locks.0.contains_key(&dir);
+        let trees = self.state.tracked_trees.load();
+        let is_tracked = trees.as_ref()?.iter().any(|tree| tree.dir == dir);
         let settings = stored
+            .with(DirectorySetting::Policy, is_tracked)
             .with(DirectorySetting::RetentionLock, is_locked)
             .with(DirectorySetting::Audit, all.audited.contains_key(&dir))
             .with(DirectorySetting::IdentityRoot, is_root)
@@ -45,6 +48,6 @@ impl ClusterClient {
     pub(crate) async fn refresh_settings(&self, timeout: Duration) -> Result<(), GroupError> {
         let settings = self.call_registry(GetSettings, timeout).await?;
         self.state.settings.store(Arc::new(settings));
-        Ok(())
+        self.refresh_tracked_trees(timeout).await
     }
 }

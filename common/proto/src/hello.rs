@@ -40,6 +40,9 @@ pub struct HelloWishes {
     /// on to it. That end agrees with [`WireProtection::Clear`]. The client then begins a new
     /// handshake, so the relay can neither read nor change its requests.
     pub relay_to: Option<std::net::SocketAddr>,
+    /// The client reports its reads under a policy on use. For any other client, a shard counts
+    /// each file as read that the client may have cached (ADR 133).
+    pub reports_reads: bool,
 }
 
 /// The answer of the accepting end.

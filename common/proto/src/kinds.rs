@@ -28,7 +28,7 @@ kinds! {
     VisitGarbage FilesOnDisk Usage Walk GetXattr ListXattrs Fsck Tree
     FsckTrees TestLock Owners ListSorted VisitVersionDirectories Catalog VisitCatalogs VisitSnapshots
     DescribeFrozen ListFrozen HeldSpace
-    Subdirectories ListImages HoldingFiles Settings Policies Forms QueuedVersions Schedule
+    Subdirectories ListImages HoldingFiles Settings Policies Forms QueuedVersions Schedule Uses
 }
 
 kinds! {
@@ -58,6 +58,7 @@ impl ShardRequest {
             Self::AwaitRecall(_) => "AwaitRecall",
             Self::Quotas(_) => "Quotas",
             Self::QuietShards => "QuietShards",
+            Self::ReadLog(_) => "ReadLog",
         }
     }
 }

@@ -147,6 +147,12 @@ pub const THINNED_SCHEDULES: Feature = Feature {
     since: FeatureLevel(2),
 };
 
+/// The cluster keeps the last use of files, and expires unused ones (ADR 133).
+pub const LAST_USE: Feature = Feature {
+    name: "last use of files",
+    since: FeatureLevel(2),
+};
+
 /// The levels that a program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelRange {

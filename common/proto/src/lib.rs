@@ -35,6 +35,7 @@ mod identity;
 mod ids;
 pub mod image;
 mod inode;
+pub mod last_use;
 mod level;
 mod limits;
 pub mod location;
@@ -89,9 +90,9 @@ pub use ids::*;
 pub use inode::{InodeId, InodeKind, NotAnInodeId};
 pub use level::{
     CLEARED_PRIVILEGES, COLLECTION_QUEUES, Feature, FeatureLevel, HOLDS_OF_IDENTITIES,
-    INHERITANCE_WITH_ACL, KEPT_SETTINGS, LEASED_RANGES, LEVELED_COMMANDS, LEVELS, LevelChange,
-    LevelRange, PACK_LISTS, RECALLED_LOCKS, SHARED_DOMAINS, SHARED_TURNS, THINNED_SCHEDULES,
-    TRACKED_CHANGES,
+    INHERITANCE_WITH_ACL, KEPT_SETTINGS, LAST_USE, LEASED_RANGES, LEVELED_COMMANDS, LEVELS,
+    LevelChange, LevelRange, PACK_LISTS, RECALLED_LOCKS, SHARED_DOMAINS, SHARED_TURNS,
+    THINNED_SCHEDULES, TRACKED_CHANGES,
 };
 pub use limits::*;
 pub use map::{ClusterMap, DiskInfo, DiskState, GroupInfo, NodeInfo};

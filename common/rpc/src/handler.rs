@@ -47,6 +47,8 @@ pub struct Peer {
     pub program: String,
     /// False for servers and collectors. It is for statistics, not for rights.
     pub is_client: bool,
+    /// What it claims in [`HelloWishes`](eggs_proto::hello::HelloWishes).
+    pub reports_reads: bool,
     pub(crate) certificate: Arc<PeerCertificate>,
     pub(crate) log: Arc<PeerLog>,
 }

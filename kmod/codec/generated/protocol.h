@@ -99,6 +99,8 @@ enum {
 	wire_registry_request_is_list_scheduled_jobs = 55,
 	wire_registry_request_is_get_load_sources = 56,
 	wire_registry_request_is_report_troubles = 57,
+	wire_registry_request_is_set_use_policy = 58,
+	wire_registry_request_is_list_tracked_trees = 59,
 };
 
 struct wire_registry_request {
@@ -298,6 +300,7 @@ enum {
 	wire_shard_request_is_quotas = 4,
 	wire_shard_request_is_leases = 5,
 	wire_shard_request_is_quiet_shards = 6,
+	wire_shard_request_is_read_log = 7,
 };
 
 struct wire_shard_request {
@@ -463,6 +466,7 @@ enum {
 	wire_shard_query_is_forms = 34,
 	wire_shard_query_is_queued_versions = 35,
 	wire_shard_query_is_schedule = 36,
+	wire_shard_query_is_uses = 37,
 };
 
 struct wire_shard_query {
@@ -1135,6 +1139,8 @@ enum {
 	wire_shard_change_is_restart_extent = 79,
 	wire_shard_change_is_queue_versions = 80,
 	wire_shard_change_is_schedule_thinned = 81,
+	wire_shard_change_is_record_uses = 82,
+	wire_shard_change_is_expire_file = 83,
 };
 
 struct wire_shard_change {
@@ -1364,6 +1370,7 @@ enum {
 	wire_registry_reply_is_nodes = 27,
 	wire_registry_reply_is_scheduled_jobs = 28,
 	wire_registry_reply_is_load = 29,
+	wire_registry_reply_is_tracked_trees = 30,
 };
 
 struct wire_registry_reply {
@@ -1848,6 +1855,8 @@ enum {
 	wire_shard_reply_is_settings = 52,
 	wire_shard_reply_is_forms = 53,
 	wire_shard_reply_is_schedule = 54,
+	wire_shard_reply_is_uses = 55,
+	wire_shard_reply_is_logged_reads = 56,
 };
 
 struct wire_shard_reply {

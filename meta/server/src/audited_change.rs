@@ -70,6 +70,7 @@ impl AuditedChange {
             eggs_proto::local_transaction!() => Some(Self::of_cdc(id, change.to_transaction()?)),
             C::Symlink(link) => named("symlink", link.dir, &[&link.name]),
             C::Unlink(file) => named("unlink", file.dir, &[&file.name]),
+            C::ExpireFile(expire) => named("expire", expire.0.dir, &[&expire.0.name]),
             C::HardLink(link) => named("link", link.dir, &[&link.source, &link.name]),
             C::Rename(file) => named("rename", file.dir, &[&file.source, &file.target]),
             C::Undelete(file) => named("undelete", file.dir, &[&file.name]),

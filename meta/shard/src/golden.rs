@@ -54,6 +54,9 @@ fn everything() -> Bench {
     directories(&mut bench);
     locks(&mut bench);
     queues_and_periods(&mut bench);
+    let grain = eggs_proto::last_use::UseGrain::DAY;
+    let events = vec![(ROOT, eggs_proto::shard::UseEvent::Tracked)];
+    (bench.serve(eggs_proto::shard::RecordUses { grain, events })).unwrap();
     let fix = ShardChange::Fix(RECOUNT);
     let counting = Ok(ShardReply::Progress(JobProgress { finished: false }));
     assert_eq!(bench.serve(fix), counting);

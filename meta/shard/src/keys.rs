@@ -31,6 +31,7 @@
 //! | names | directory, 1, name, 0, created | empty |
 //! | names | directory, 2 | the key of the next old version to be queued; empty if all are |
 //! | names | directory, 3 + queue, time, name, 0, created | empty |
+//! | uses | subject | [`UseRecord`](eggs_proto::last_use::UseRecord) |
 //! | snapshots | see `keys/snapshot.rs` | |
 //!
 //! **Invariant:** a key parses to the values that it was built from, and no two values share a key.
@@ -82,6 +83,8 @@ pub const DELEGATIONS: Table = Table(36);
 /// The directories whose old versions have changed last.
 pub const JOURNAL: Table = Table(37);
 pub const SNAPSHOTS: Table = Table(38);
+/// The last use of files and directories under a policy on use.
+pub const USES: Table = Table(39);
 
 /// Written only by the tests of upgrades.
 #[cfg(feature = "next-level")]
@@ -113,6 +116,7 @@ pub const TABLES: &[TableSpec] = &[
     table_spec(DELEGATIONS, "delegations"),
     table_spec(JOURNAL, "journal"),
     table_spec(SNAPSHOTS, "snapshots"),
+    table_spec(USES, "uses"),
     #[cfg(feature = "next-level")]
     table_spec(NEXT_LEVEL, "next_level"),
 ];

@@ -46,6 +46,7 @@ mod retention;
 mod settings;
 mod state;
 pub mod trees;
+mod uses;
 
 pub use command::{
     CheckedProof, ChosenDisks, CommitDecision, FirstDisks, LeaderDecision, ProofVerdict,
@@ -64,6 +65,7 @@ pub use query::{QueryContext, answer_query, needs_time};
 pub use quota::{quota_charge, quota_charges, quota_rule};
 pub use retention::{deleted_snapshot, lock_demand};
 pub use settings::{is_in_snapshot, stored_settings};
+pub use uses::{copied_by, exposed_by, found_by, tracked_subject};
 
 #[cfg(test)]
 mod fuzz;

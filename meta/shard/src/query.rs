@@ -22,7 +22,11 @@ pub struct QueryContext<'a> {
 pub const fn needs_time(query: &Q) -> bool {
     matches!(
         query,
-        Q::Extents { .. } | Q::VisitTransients { .. } | Q::TestLock { .. } | Q::Usage
+        Q::Extents { .. }
+            | Q::VisitTransients { .. }
+            | Q::TestLock { .. }
+            | Q::Usage
+            | Q::Uses { .. }
     )
 }
 
@@ -112,6 +116,7 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
         } => queries::test_lock::answer(read, *file, *client, *wanted, context.now),
         Q::Owners { file } => queries::owners::answer(read, *file),
         Q::Usage => queries::usage::answer(read, context.now),
+        Q::Uses { subjects } => crate::uses::answer(read, subjects, context.now),
         Q::Catalog { tree } => {
             read.directory(*tree)?;
             Ok(ShardReply::Catalog(read.catalog(*tree)?))

@@ -76,6 +76,7 @@ pub fn quota_charge(
         | C::RenewDraft(_)
         | C::EndDraft(_)
         | C::Unlink(_)
+        | C::ExpireFile(_)
         | C::MarkDeleted(_)
         | C::Rename(_)
         | C::SetAttributes(_)

@@ -61,6 +61,7 @@ pub fn lock_demand(
         | C::CreateFile(_)
         | C::Symlink(_)
         | C::Unlink(_)
+        | C::ExpireFile(_)
         | C::HardLink(_)
         | C::Rename(_)
         | C::Undelete(_)

@@ -9,7 +9,7 @@ use eggs_proto::registry::{
     ClaimName, DescribeNode, IssueIdentity, NameSuccessor, ProcessLatencies, RegisterNode,
     RegistryReply, RegistryRequest, RenewIdentity, ReplaceSchemes, ReportMetricsAddress,
     ReportProgram, ReportReplicas, ReportScheduledJob, ReportSchemes, ReportSpace, RetireNode,
-    RevokeIdentity, SetDiskState, SetQuota,
+    RevokeIdentity, SetDiskState, SetQuota, SetUsePolicy,
 };
 use eggs_proto::settings::SettingChange;
 use eggs_proto::{FeatureLevel, NodeId};
@@ -79,6 +79,7 @@ define_changes! {
     RevokeIdentity(RevokeIdentity),
     ChangeCertificates(CertificateChange),
     ReportScheduledJob(ReportScheduledJob),
+    SetUsePolicy(SetUsePolicy),
 }
 
 /// A command. The position of a variant is its number in the log: append only.
@@ -137,6 +138,7 @@ impl RegistryCommand {
                 | RegistryChange::NoteReview(_)
                 | RegistryChange::ChangeSetting(_)
                 | RegistryChange::SetQuota(_)
+                | RegistryChange::SetUsePolicy(_)
                 | RegistryChange::NoteRecovery(_)
                 | RegistryChange::IssueIdentity(_)
                 | RegistryChange::RenewIdentity(_)

@@ -73,7 +73,7 @@ pub use map_log::{map_changes, named_entries};
 pub use ops::{
     ClaimNews, NameContender, Observation, TokenChange, compare_claim, known_certificate,
     lost_processes, metrics_tokens, read_certificates, read_jobs, read_reviews, read_revocations,
-    read_settings, token_record,
+    read_settings, token_record, tracked_trees,
 };
 pub use replicas::{HANDOVER_MS, ReplicaFacts, replica_report};
 pub use schemes::{ClassNeeds, SchemeNeeds};

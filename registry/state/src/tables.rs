@@ -97,6 +97,8 @@ declare_tables! {
     FILL_LOG = 64, "registry_fill_log";
     /// Checksum of a schedule or mirror → its last report.
     JOBS = 65, "registry_jobs";
+    /// Directory → its policy on use.
+    TRACKED_TREES = 66, "registry_tracked_trees";
 }
 
 pub(crate) trait TableKey: Copy {

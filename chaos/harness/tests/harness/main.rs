@@ -28,6 +28,7 @@ mod identity_model;
 mod kept_locks;
 mod kept_settings;
 mod large;
+mod last_use;
 mod lease_budgets;
 mod leases;
 mod leaves_nothing;

@@ -26,6 +26,8 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("ScheduleSnapshots", "only collectors read a schedule: gc"),
     ("ScheduleThinned", "only collectors read a schedule: gc"),
     ("QueueVersions", "only collectors read the queues: gc"),
+    ("RecordUses", "only under a policy on use: chaos/harness"),
+    ("ExpireFile", "only under a policy on use: chaos/harness"),
     ("SetLocks", "locks.rs"),
     ("TraceAncestors", "only before a directory moves: chaos/sim"),
     ("Delegate", "only leaders read its records: chaos/mount-sim"),

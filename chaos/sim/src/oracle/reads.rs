@@ -71,6 +71,7 @@ impl World {
             | ShardQuery::Catalog { .. }
             | ShardQuery::Schedule { .. }
             | ShardQuery::QueuedVersions { .. }
+            | ShardQuery::Uses { .. }
             | ShardQuery::VisitCatalogs { .. }
             | ShardQuery::VisitSnapshots { .. }
             | ShardQuery::DescribeFrozen { .. }

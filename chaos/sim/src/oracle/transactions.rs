@@ -336,6 +336,8 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::ReportReferences(_)
         | ShardChange::AssignToHdd(_)
         | ShardChange::QueueVersions(_)
+        | ShardChange::RecordUses(_)
+        | ShardChange::ExpireFile(_)
         | ShardChange::RelinkExtent(_)
         | ShardChange::DiscardUnnamed(_)
         | ShardChange::MarkBlocks(_)

@@ -28,6 +28,8 @@ pub(super) struct BackupImage {
     /// Directories with a retention lock, each with its period in milliseconds.
     pub(super) retention_locks: Vec<(InodeId, u64)>,
     pub(super) quotas: Vec<eggs_proto::Quota>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) tracked_trees: Vec<eggs_proto::last_use::TrackedTree>,
     /// With their revocations.
     pub(super) identities: Vec<eggs_proto::IssuedIdentity>,
     pub(super) level: FeatureLevel,
@@ -193,6 +195,7 @@ mod tests {
             }],
             disks: vec![],
             quotas: vec![],
+            tracked_trees: vec![],
             identities: vec![],
             retention_locks: vec![(InodeId::ROOT, 7)],
             level: FeatureLevel(2),

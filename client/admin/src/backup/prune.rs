@@ -114,6 +114,7 @@ mod tests {
                 groups: pieces.iter().map(group).collect(),
                 disks: vec![],
                 quotas: vec![],
+                tracked_trees: vec![],
                 identities: vec![],
                 retention_locks: vec![],
                 level: Default::default(),

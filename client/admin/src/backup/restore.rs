@@ -18,8 +18,9 @@ use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError};
 use eggs_proto::authority::CertificateChange;
+use eggs_proto::last_use::TrackedTree;
 use eggs_proto::meta::{MetaReply, MetaRequest, RestoreState, RestoreStep};
-use eggs_proto::registry::SetQuota;
+use eggs_proto::registry::{SetQuota, SetUsePolicy};
 use eggs_proto::settings::SettingChange;
 use eggs_proto::{DiskState, GroupId, Refusal};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -265,8 +266,8 @@ async fn run_concurrently(
     steps.try_collect().await
 }
 
-/// Restores retention locks without their notices, identities, and quotas. The registry keeps a
-/// longer lock or a quota that it already has.
+/// Restores retention locks without their notices, identities, quotas and policies on use. The
+/// registry keeps a longer lock, a quota or a policy that it already has.
 async fn restore_settings(client: &Client, image: &BackupImage) -> AdminResult<()> {
     for &(dir, keep_ms) in &image.retention_locks {
         let lock = SettingChange::LockRetention { dir, keep_ms };
@@ -285,6 +286,20 @@ async fn restore_settings(client: &Client, image: &BackupImage) -> AdminResult<(
         if map.quotas.iter().all(|existing| existing.dir != dir) {
             let set = client.call_registry(SetQuota { dir, limits });
             set.await.context(format!("restore the quota of {dir}"))?;
+        }
+    }
+    let known = client
+        .tracked_trees()
+        .await
+        .context("list the policies on use")?;
+    for &TrackedTree { dir, policy, .. } in &image.tracked_trees {
+        if known.iter().all(|existing| existing.dir != dir) {
+            let set = client.call_registry(SetUsePolicy {
+                dir,
+                policy: Some(policy),
+            });
+            set.await
+                .context(format!("restore the policy on use of {dir}"))?;
         }
     }
     client.announce_change().await;

@@ -149,6 +149,10 @@ async fn copy_cut(
     // Before the cut, so that the image has each locked directory.
     let locks = fetch_settings(client).await?.retention_locks.0;
     let quotas = client.map().quotas.clone();
+    let tracked_trees = client
+        .tracked_trees()
+        .await
+        .context("list the policies on use")?;
     let identities = fetch_identities(client).await?;
     copy.set_marks().await;
     let (time, begin, mut cut_ms) = (eggs_rpc::clock::wall(), Instant::now(), 0.0);
@@ -164,6 +168,7 @@ async fn copy_cut(
         groups: read_cut(client, copy_groups).await?,
         disks: list_inactive_disks(client),
         quotas,
+        tracked_trees,
         identities,
         retention_locks: locks
             .iter()

@@ -73,6 +73,11 @@ pub fn show_log(time: Time) -> String {
     show_time(time.into())
 }
 
+/// Prints `2026-11-22`.
+pub fn show_day(date: Time) -> String {
+    to_timestamp(date.into()).strftime("%F").to_string()
+}
+
 pub(crate) fn elapsed_ms(since: Instant) -> f64 {
     since.elapsed().as_secs_f64() * 1000.0
 }

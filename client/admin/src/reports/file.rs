@@ -11,6 +11,7 @@ use super::policy::PolicyReport;
 use crate::format::disk::show_state;
 use crate::format::size::show_size;
 use crate::format::table::TextTable;
+use crate::format::time::show_day;
 
 /// The result of `eggscli stat`.
 #[derive(Serialize)]
@@ -20,6 +21,9 @@ pub struct FileReport {
     inode: InodeReport,
     shard: u8,
     parent: String,
+    /// The day of its last use, if a policy keeps that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_used: Option<String>,
     /// The number of old versions in a directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     versions: Option<u64>,
@@ -93,8 +97,17 @@ impl FileReport {
     /// Describes the inode that `path` has resolved to.
     pub async fn fetch(client: &Client, path: &str, found: &Resolved) -> Result<Self, ClientError> {
         let (mut versions, mut extents, mut policies) = (None, None, None);
+        let mut last_used = None;
         match found.inode.kind() {
             InodeKind::File => {
+                if let Some(name) = &found.name {
+                    // It needs all replicas, and the other facts need only a majority.
+                    let impatient = client.with_timeout(std::time::Duration::from_secs(2));
+                    last_used = match impatient.last_used(found.parent, name).await {
+                        Ok(date) => date.map(show_day),
+                        Err(error) => Some(format!("unknown: {error}")),
+                    };
+                }
                 let (all, map) = (client.extents(found.inode).await?, client.map());
                 extents = Some(all.iter().map(|one| ExtentReport::new(one, &map)).collect());
                 policies = Some(PolicyReport::fetch(client, found.parent).await?);
@@ -110,6 +123,7 @@ impl FileReport {
             inode: InodeReport::fetch(client, found.attributes).await?,
             shard: found.inode.shard().0,
             parent: found.parent.to_string(),
+            last_used,
             versions,
             extents,
             policies,
@@ -162,6 +176,9 @@ impl Display for FileReport {
         let mut facts = TextTable::new("|");
         facts.add_row(&[&"path", &self.path]);
         self.inode.add_facts(&mut facts);
+        if let Some(day) = &self.last_used {
+            facts.add_row(&[&"last used", day]);
+        }
         if let Some(versions) = self.versions {
             facts.add_row(&[&"parent", &self.parent]);
             facts.add_row(&[&"versions", &versions]);

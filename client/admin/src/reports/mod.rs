@@ -12,3 +12,4 @@ pub mod quota;
 pub mod rows;
 pub mod snapshot;
 pub mod status;
+pub mod unused;

@@ -6,6 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use eggs_client::{Client, ClientError, FollowLast, OptionalResult as _};
+use eggs_proto::last_use::TrackedTree;
 use eggs_proto::redundancy::{RedundancyPolicy, SmallFiles};
 use eggs_proto::shard::ShardQuery;
 use eggs_proto::{DurabilityPolicy, EditPolicy, InodeId, Policy, PolicyKind, ShardId};
@@ -15,10 +16,11 @@ use serde_json::{Value, to_value};
 
 use super::rows::{ReportRow, TableReport};
 use super::snapshot::ScheduleReport;
+use super::unused::{EXPIRY_POLICY, LAST_USE_POLICY, show_expiry};
 use crate::format::show_printable;
 use crate::format::size::show_size;
 use crate::format::table::TextTable;
-use crate::format::time::show_span;
+use crate::format::time::{show_day, show_span};
 use crate::requests::list_inodes;
 
 /// Most shards that are scanned concurrently.
@@ -105,6 +107,18 @@ impl PolicyReport {
             (pair[derived].origin, pair[derived].directory) = (origin, None);
             report.extend(pair);
         }
+        if let Some(tree) = client.tracking_of(dir).await? {
+            let (is_own, rows) = (tree.dir == dir, show_tracking(tree));
+            report.extend(rows.map(|(name, text)| EffectivePolicy {
+                name,
+                text,
+                origin: if is_own { "set here" } else { "inherited" },
+                directory: (!is_own).then(|| tree.dir.to_string()),
+                path: None,
+                value: to_value(tree.policy).expect("a policy has no maps"),
+                policy: None,
+            }));
+        }
         Ok(Self(report))
     }
 
@@ -181,7 +195,10 @@ pub async fn list_policies(
 ) -> Result<TableReport<AssignedPolicy>, ClientError> {
     let shards = stream::iter(ShardId::all()).map(|shard| scan_shard(client, shard));
     let shards = shards.buffer_unordered(SHARDS_IN_FLIGHT);
-    let all = shards.inspect(|_| on_shard()).try_concat().await?;
+    let mut all = shards.inspect(|_| on_shard()).try_concat().await?;
+    for tree in client.tracked_trees().await? {
+        all.entry(tree.dir).or_default().extend(show_tracking(tree));
+    }
     let dirs: Vec<InodeId> = all.keys().copied().collect();
     let mut rows = Vec::new();
     for (dir, path) in client.directory_paths(&dirs).await? {
@@ -219,6 +236,16 @@ async fn scan_shard(client: &Client, shard: ShardId) -> Result<OwnPolicies, Clie
         }
     }
     Ok(found)
+}
+
+/// Names and values of the policies on use.
+fn show_tracking(tree: TrackedTree) -> impl Iterator<Item = (&'static str, String)> {
+    let kept = (
+        LAST_USE_POLICY,
+        format!("kept since {}", show_day(tree.began)),
+    );
+    let expiry = (tree.policy.expiry).map(|expiry| (EXPIRY_POLICY, show_expiry(expiry)));
+    [kept].into_iter().chain(expiry)
 }
 
 /// Name and value of a policy.

@@ -23,6 +23,7 @@ mod stat;
 mod transient_files;
 mod tree;
 mod undelete;
+mod unused;
 mod write;
 mod xattr;
 
@@ -71,7 +72,7 @@ impl FileVerb {
         match self {
             Self::Retention(_) => SecretUse::Required,
             Self::Quota(QuotaVerb::Set(_) | QuotaVerb::Clear { .. }) => SecretUse::Required,
-            Self::Policy(verb) if verb.changes_retention() => SecretUse::Optional,
+            Self::Policy(verb) => verb.secret_use(),
             // Only an operator removes a directory with a retention lock or an audit.
             Self::Rm(args) if args.recursive => SecretUse::Optional,
             Self::Snapshot(
@@ -79,6 +80,12 @@ impl FileVerb {
             ) => SecretUse::Optional,
             _ => SecretUse::Unused,
         }
+    }
+
+    /// Returns true if the files that it reads count as used. A digest reads them only to check.
+    pub(crate) const fn uses_files(&self) -> bool {
+        use snapshot::SnapshotVerb::{Create, Diff, Digest};
+        !matches!(self, Self::Snapshot(Create(_) | Diff(_) | Digest(_)))
     }
 
     pub(crate) async fn run(self, context: &VerbContext) -> VerbResult {

@@ -7,7 +7,9 @@ use eggs_admin::ErrorContext as _;
 use eggs_admin::format::time::show_span;
 use eggs_admin::redundancy::fit_policy;
 use eggs_admin::reports::policy::{PolicyReport, SCHEDULE_POLICY, list_policies};
+use eggs_admin::reports::unused::{EXPIRY_POLICY, LAST_USE_POLICY};
 use eggs_client::PathContext as _;
+use eggs_proto::last_use::UsePolicy;
 use eggs_proto::redundancy::{Losses, RedundancyPolicy, SmallFiles};
 use eggs_proto::registry::{ReportScheduledJob, ScheduledJob, ScheduledJobKind};
 use eggs_proto::snapshot::{SCHEDULE_MS_MIN, SNAPSHOTS_MAX, SnapshotSchedule, ThinnedSchedule};
@@ -18,6 +20,8 @@ use eggs_proto::{
 };
 
 use super::snapshot::resolve_tree;
+use super::unused::{self, ExpiryArgs};
+use crate::args::SecretUse;
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::kept_periods::{PeriodArgs, count_parser};
@@ -58,11 +62,13 @@ pub(crate) enum PolicyVerb {
     },
 }
 
-/// A policy, or the schedule of snapshots, which the catalog of the directory stores.
+/// A policy of a shard, the schedule in the catalog of the directory, or a policy of the registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SettingKind {
     Policy(PolicyKind),
     Schedule,
+    LastUse,
+    Expiry,
 }
 
 const KINDS: &[(&str, SettingKind)] = &[
@@ -76,6 +82,8 @@ const KINDS: &[(&str, SettingKind)] = &[
     ("edit", SettingKind::Policy(PolicyKind::Edit)),
     ("durability", SettingKind::Policy(PolicyKind::Durability)),
     (SCHEDULE_POLICY, SettingKind::Schedule),
+    (LAST_USE_POLICY, SettingKind::LastUse),
+    (EXPIRY_POLICY, SettingKind::Expiry),
 ];
 const EDIT_STATES: &[(&str, EditPolicy)] = &[
     ("off", EditPolicy::Off),
@@ -107,6 +115,12 @@ pub(crate) enum PolicySetting {
         #[command(flatten)]
         periods: PeriodArgs,
     },
+    /// Keep the day on which each file was last used, for `stat` and `du --unused`. This needs the
+    /// cluster secret.
+    LastUse,
+    /// Turn unused files into old versions, which stay for at least 14 days. This includes
+    /// `last-use`, and needs the cluster secret.
+    Expiry(ExpiryArgs),
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -185,20 +199,23 @@ pub(crate) enum PolicyValue {
 type PolicyPeriod = Option<u64>;
 
 impl PolicyVerb {
-    pub(super) const fn changes_retention(&self) -> bool {
+    pub(super) const fn secret_use(&self) -> SecretUse {
         match self {
-            Self::Set { policy, .. } => {
-                matches!(
-                    policy,
-                    PolicySetting::Policy(PolicyValue::Retention { .. })
-                        | PolicySetting::Snapshots { .. }
-                )
-            }
-            Self::Clear { kind, .. } => matches!(
-                kind,
-                SettingKind::Policy(PolicyKind::Retention) | SettingKind::Schedule
-            ),
-            Self::List | Self::Get { .. } => false,
+            Self::Set { policy, .. } => match policy {
+                PolicySetting::Expiry(args) if args.dry_run => SecretUse::Unused,
+                PolicySetting::LastUse | PolicySetting::Expiry(_) => SecretUse::Required,
+                PolicySetting::Policy(PolicyValue::Retention { .. })
+                | PolicySetting::Snapshots { .. } => SecretUse::Optional,
+                PolicySetting::Policy(_) => SecretUse::Unused,
+            },
+            Self::Clear { kind, .. } => match kind {
+                SettingKind::LastUse | SettingKind::Expiry => SecretUse::Required,
+                SettingKind::Policy(PolicyKind::Retention) | SettingKind::Schedule => {
+                    SecretUse::Optional
+                }
+                SettingKind::Policy(_) => SecretUse::Unused,
+            },
+            Self::List | Self::Get { .. } => SecretUse::Unused,
         }
     }
 }
@@ -239,6 +256,24 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
             path,
             kind: SettingKind::Schedule,
         } => set_schedule(context, &path, None).await,
+        PolicyVerb::Set {
+            path,
+            policy: PolicySetting::LastUse,
+            ..
+        } => unused::change_policy(context, &path, |own| Some(own.unwrap_or_default())).await,
+        PolicyVerb::Set {
+            path,
+            policy: PolicySetting::Expiry(args),
+            ..
+        } => unused::set_expiry(context, &path, args).await,
+        PolicyVerb::Clear {
+            path,
+            kind: SettingKind::LastUse,
+        } => unused::change_policy(context, &path, |_| None).await,
+        PolicyVerb::Clear {
+            path,
+            kind: SettingKind::Expiry,
+        } => unused::change_policy(context, &path, |own| own.and(Some(UsePolicy::default()))).await,
         PolicyVerb::Set {
             path,
             policy: PolicySetting::Policy(policy),

@@ -167,6 +167,16 @@ impl Inner {
         Ok(set)
     }
 
+    /// Returns a directory and its ancestors up to the root, as they were within the last second.
+    pub(crate) async fn ancestors(
+        &self,
+        dir: InodeId,
+        deadline: Deadline,
+    ) -> Result<impl Iterator<Item = InodeId> + use<>, ClientError> {
+        let chain = self.policy_chain(dir, deadline).await?;
+        Ok(chain.into_iter().map(|(dir, _)| dir))
+    }
+
     /// Returns a directory and its ancestors up to the root, with the policies set on each.
     async fn policy_chain(
         &self,

@@ -52,6 +52,7 @@ impl Client {
         let ShardReply::Target(target) = reply.await? else {
             return Err(unexpected_reply(inode.shard()));
         };
+        self.inner.report_use(inode).await;
         Ok(target)
     }
 }

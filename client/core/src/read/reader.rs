@@ -76,7 +76,7 @@ impl Client {
     /// `NotFound`, `IsDirectory`, `Invalid` for a symlink. Also the [common errors](crate#errors).
     /// A retry is safe.
     pub async fn open(&self, file: InodeId) -> Result<Arc<FileReader>, ClientError> {
-        self.open_content(file, None, None).await
+        self.open_published(file, None).await
     }
 
     /// Opens one version of a file.
@@ -88,7 +88,19 @@ impl Client {
         file: InodeId,
         version: InodeId,
     ) -> Result<Arc<FileReader>, ClientError> {
-        self.open_content(file, None, Some(version)).await
+        self.open_published(file, Some(version)).await
+    }
+
+    async fn open_published(
+        &self,
+        file: InodeId,
+        version: Option<InodeId>,
+    ) -> Result<Arc<FileReader>, ClientError> {
+        let reader = self.open_content(file, None, version).await?;
+        if reader.size() == 0 {
+            self.inner.report_use(file).await; // no read will follow
+        }
+        Ok(reader)
     }
 
     /// Returns a reader of content that the caller knows of, without a request. A draft needs its
@@ -310,6 +322,20 @@ impl FileReader {
     /// parity cannot repair the damage, `NotFound` or `NoVersion` if this version was collected.
     /// Also the [common errors](crate#errors). A retry is safe.
     pub fn read_at(&self, offset: u64, len: usize) -> BoxFuture<'_, Result<Bytes, ClientError>> {
+        let (inner, file) = (&self.source.client.inner, self.source.file);
+        let reading = self.read_unreported(offset, len);
+        if !inner.config.reports_reads || self.cookie().is_some() || !inner.claim_report(file) {
+            return reading;
+        }
+        let reporting = inner.report_read(file);
+        Box::pin(async { futures::join!(reporting, reading).1 })
+    }
+
+    fn read_unreported(
+        &self,
+        offset: u64,
+        len: usize,
+    ) -> BoxFuture<'_, Result<Bytes, ClientError>> {
         Box::pin(async move {
             let source = &self.source;
             let end = offset.saturating_add(len as u64).min(source.size);

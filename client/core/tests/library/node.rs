@@ -123,6 +123,7 @@ impl Node {
             ShardRequest::Query { query, .. } => {
                 Ok(world.query(call.shard, PeerRole::Client, &query)?)
             }
+            ShardRequest::ReadLog(_) => Ok(ShardReply::Done),
             ShardRequest::QuietShards => Ok(ShardReply::Quiet(Vec::new())),
             ShardRequest::Leases(_) | ShardRequest::Lease(_) => Ok(ShardReply::Leased(None)),
             ShardRequest::Quotas(_) => Ok(ShardReply::Quotas(Vec::new())),

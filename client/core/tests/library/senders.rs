@@ -114,6 +114,8 @@ const CHANGES: &[(&str, Sender)] = &[
     ("ReleaseSnapshot", COLLECTOR),
     ("QueueVersions", COLLECTOR),
     ("ScheduleThinned", Library("snapshot/catalog.rs")),
+    ("RecordUses", Library("last_use/survey/mod.rs")),
+    ("ExpireFile", Library("last_use/survey/mod.rs")),
 ];
 
 const QUERIES: &[(&str, Sender)] = &[
@@ -132,6 +134,7 @@ const QUERIES: &[(&str, Sender)] = &[
     ("VisitVersionDirectories", COLLECTOR),
     ("VisitFiles", COLLECTOR),
     ("QueuedVersions", COLLECTOR),
+    ("Uses", Library("last_use/records.rs")),
     ("Schedule", Library("snapshot/catalog.rs")),
     ("VisitCatalogs", COLLECTOR),
     ("VisitSnapshots", COLLECTOR),

@@ -151,6 +151,7 @@ impl Filesystem for FuseAdapter {
     fn readlink(&self, req: &Request, ino: INodeNo, reply: ReplyData) {
         let inode = take!(to_inode(ino), reply);
         self.serve(Op::Readlink, req, Nodes(&[ino]), |fs, _| async move {
+            fs.mount.client.note_read(inode);
             let target = take!(fs.mount.client.read_link(inode).await, reply);
             reply.data(&target);
         });

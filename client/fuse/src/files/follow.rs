@@ -156,6 +156,8 @@ impl OpenFiles {
             let view = node.view.lock();
             (view.attributes().map(|own| own.inode), view.opened)
         };
+        // A file is in use for as long as it is open.
+        inode.inspect(|inode| self.mount.client.note_read(*inode));
         let (Some(inode), Ok(mut watch)) = (inode, node.watch.clone().try_lock_owned()) else {
             return;
         };

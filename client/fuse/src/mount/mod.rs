@@ -173,6 +173,7 @@ impl Mount {
             handed = self.fs.takeover.hand_over(&self.tasks, state_file) => handed,
             Ok(Ok(())) = &mut self.ended => return false,
         };
+        self.fs.mount.client.flush_reads().await;
         if let Err(reason) = handed {
             tracing::warn!(
                 reason,
@@ -199,6 +200,7 @@ impl Mount {
             tracing::warn!("the cluster does not answer: unsynced writes to open files are lost");
         }
         let _is_logged = tokio::time::timeout(timeout, self.fs.files.wait_until_kept()).await;
+        client.flush_reads().await;
         self.store.remove(|_| true);
         let _ = tokio::time::timeout(timeout, self.fs.locks.unlock_all()).await;
     }

@@ -33,6 +33,9 @@ impl FileSystem {
             (None, None) => {
                 let created = known.and_then(|dir| self.hidden_files(dir));
                 let found = self.stat_name(&place).await?;
+                if found.inode.kind() == eggs_proto::InodeKind::Symlink {
+                    self.mount.client.note_read(found.inode); // the kernel caches its target
+                }
                 let created = created.filter(|_| known == Some(found.inode));
                 self.choose_node(with_creation(found, created)).await?
             }

@@ -80,6 +80,7 @@ impl FileSystem {
             .nodes
             .acquire_node(id, to_inode(id)?, &self.mount.ledger);
         self.files.watch_open_files();
+        self.mount.client.note_read(to_inode(id)?);
         let mut open = FileHandle::new(node.clone(), eggs_trace::current_uid());
         open.writes = write_mode(flags).is_some();
         let number = self.files.handles.next_number();

@@ -7,9 +7,9 @@ use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::shard::{
     CommitContent, CreateSymlink, CreateTransient, CreateWithExtent, DiscardVersion, DraftTerms,
     HardLink, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, PreallocateExtents,
-    Publish, PublishTarget, QueryRoute, RemoveXattr, RenewDraft, Replace, ReserveFiles,
-    ReserveName, SaveDraft, SetAttributes, SetLocks, SetXattr, ShardChange as C, ShardQuery as Q,
-    ShardRequest, SnapshotUpdate, UnlinkFile, UpdateSnapshot,
+    Publish, PublishTarget, QueryRoute, ReadLogRequest, RemoveXattr, RenewDraft, Replace,
+    ReserveFiles, ReserveName, SaveDraft, SetAttributes, SetLocks, SetXattr, ShardChange as C,
+    ShardQuery as Q, ShardRequest, SnapshotUpdate, UnlinkFile, UpdateSnapshot,
 };
 use eggs_proto::{
     AccessRight, AttributeChange, Cookie, InodeId, Name, NewAttributes, NewTime, Ownership,
@@ -153,6 +153,7 @@ pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
     match request {
         ShardRequest::Leases(_)
         | ShardRequest::QuietShards
+        | ShardRequest::ReadLog(ReadLogRequest::List)
         | ShardRequest::Change {
             client: Some(_), ..
         }
@@ -166,6 +167,8 @@ pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
         ShardRequest::Quotas(dir) => to_use_dir(*dir, Search),
         // Only the owner of drafts knows its number.
         ShardRequest::AwaitRecall(_) => Vec::new(),
+        // A false report only delays an expiry, and its answer tells nothing about the file.
+        ShardRequest::ReadLog(ReadLogRequest::Report(_)) => Vec::new(),
     }
 }
 
@@ -215,6 +218,7 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }
         | Q::QueuedVersions { .. }
+        | Q::Uses { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::Owners { .. }
@@ -279,6 +283,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
             }
         }
         C::ReserveName(ReserveName { dir, .. }) => to_use_dir(*dir, Change),
+        C::ExpireFile(_) => vec![Unrestricted],
         C::Unlink(UnlinkFile { dir, name, .. }) => to_displace(*dir, [name]),
         C::HardLink(HardLink {
             dir, name, file, ..

@@ -21,6 +21,13 @@ use crate::values::{DIR, DISK, FILE, ID, NEW, TRANSACTION, name, version_key};
 use crate::{bytes_of, golden_file, hex, locations};
 use eggs_proto::settings::{AuditScope, SettingChange};
 
+const USE_POLICY: eggs_proto::last_use::UsePolicy = eggs_proto::last_use::UsePolicy {
+    expiry: Some(eggs_proto::last_use::UseExpiry {
+        after_ms: 2,
+        depth: Some(1),
+    }),
+};
+
 #[test]
 fn cdc_messages_are_pinned() {
     let entry = || EntryName {
@@ -421,7 +428,7 @@ fn registry_messages_are_pinned() {
             ListIdentities, IssueIdentity, RenewIdentity, RevokeIdentity, GetRateAllowance,
             ListCertificates, ChangeCertificates, IssueSignInCode, SignIn, SignOut, VerifyToken,
             IssueMetricsToken, RevokeMetricsToken, ListMetricsTokens, ReportScheduledJob,
-            ListScheduledJobs, GetLoadSources, ReportTroubles,
+            ListScheduledJobs, GetLoadSources, ReportTroubles, SetUsePolicy, ListTrackedTrees,
         ],
         [
             GetMap { known: Some(Epoch(1)), known_fills: None, is_poll: false }.into(),
@@ -495,6 +502,8 @@ fn registry_messages_are_pinned() {
                 Trouble::RepairWaits(RepairWait::NoSources),
             ] }
             .into(),
+            eggs_proto::registry::SetUsePolicy { dir: DIR, policy: Some(USE_POLICY) }.into(),
+            eggs_proto::registry::ListTrackedTrees.into(),
         ],
         golden_file("RegistryRequest")
     );
@@ -565,7 +574,7 @@ fn registry_messages_are_pinned() {
             LastKnown, LostProcesses,
             Data,
             Clock,
-            TokenRecord, TokenRecords, Heard, MapChanges, Nodes, ScheduledJobs, Load,
+            TokenRecord, TokenRecords, Heard, MapChanges, Nodes, ScheduledJobs, Load, TrackedTrees,
         ],
         [
             RegistryReply::Done,
@@ -601,6 +610,7 @@ fn registry_messages_are_pinned() {
             RegistryReply::Nodes(vec![node]),
             RegistryReply::ScheduledJobs(vec![crate::jobs::status()]),
             RegistryReply::Load(Some(eggs_proto::activity::LoadSources { clients: activity().clients, directories: vec![(DIR, activity().traffic)] })),
+            RegistryReply::TrackedTrees(vec![eggs_proto::last_use::TrackedTree { dir: DIR, policy: USE_POLICY, began: Time(3) }]),
         ],
         expect![[r#"
             Done 00
@@ -633,6 +643,7 @@ fn registry_messages_are_pinned() {
             Nodes 1b018180808030
             ScheduledJobs 1c018080808080808004010178022f6102030400
             Load 1d010101610170000001020304050181848080808080040102030405
+            TrackedTrees 1e0181848080808080040102010103
         "#]]
     );
     pin!(

@@ -95,7 +95,7 @@ fn shard_replies_are_pinned() {
             Owners, Sorted, Delegated,
             Snapshot, Frozen, Catalog, Snapshots, FrozenInodes, FrozenEntries, HeldSpace, Quotas,
             Removed, Renamed, Ancestors, Preallocated, ManyLeased, Quiet, Images, HoldingFiles, Settled,
-            Settings, Forms, Schedule,
+            Settings, Forms, Schedule, Uses, LoggedReads,
         ],
         [
             ShardReply::Done,
@@ -180,6 +180,10 @@ fn shard_replies_are_pinned() {
                 space: eggs_proto::redundancy::UsableSpace { writable_bytes: 1, stored_bytes: 2, reserved_bytes: 3, limit: None },
             }),
             ShardReply::Schedule(Some(crate::snapshots::THINNED)),
+            ShardReply::Uses(eggs_proto::shard::UseRecords { steady: Time(1), restore: 2, records: vec![
+                Some(eggs_proto::last_use::UseRecord { date: Time(3), until: Time(4), fingerprint: Default::default(), is_expiring: true }),
+            ] }),
+            ShardReply::LoggedReads(eggs_proto::shard::LoggedReads { log: 1, reads: vec![(DIR, Time(2))] }),
         ],
         expect![[r#"
             Done 00
@@ -237,6 +241,8 @@ fn shard_replies_are_pinned() {
             Settings 340700010203040506
             Forms 35018080040104000001010400010000010401000101040001000001020300
             Schedule 3601010203040506
+            Uses 370102010103040001
+            LoggedReads 380101818480808080800402
         "#]]
     );
 }
@@ -244,7 +250,7 @@ fn shard_replies_are_pinned() {
 #[test]
 fn shard_message_parts_are_pinned() {
     pin!(
-        ShardRequest[Query, Change, Lease, AwaitRecall, Quotas, Leases, QuietShards],
+        ShardRequest[Query, Change, Lease, AwaitRecall, Quotas, Leases, QuietShards, ReadLog],
         [
             ShardRequest::Query {
                 route: QueryRoute::Leader,
@@ -261,6 +267,7 @@ fn shard_message_parts_are_pinned() {
             ShardRequest::Quotas(DIR),
             ShardRequest::Leases(Vec::new()),
             ShardRequest::QuietShards,
+            ShardRequest::ReadLog(eggs_proto::shard::ReadLogRequest::Report(vec![DIR])),
         ],
         expect![[r#"
             Query 000001008184808080808004016e0c
@@ -270,6 +277,7 @@ fn shard_message_parts_are_pinned() {
             Quotas 048184808080808004
             Leases 0500
             QuietShards 06
+            ReadLog 0700018184808080808004
         "#]]
     );
     pin!(

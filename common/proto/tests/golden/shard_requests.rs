@@ -43,7 +43,7 @@ fn shard_queries_are_pinned() {
             Fsck, Tree, FsckTrees, TestLock,
             Owners, ListSorted, VisitVersionDirectories,
             Catalog, VisitCatalogs, VisitSnapshots, DescribeFrozen, ListFrozen, HeldSpace,
-            Subdirectories, ListImages, HoldingFiles, Settings, Policies, Forms, QueuedVersions, Schedule,
+            Subdirectories, ListImages, HoldingFiles, Settings, Policies, Forms, QueuedVersions, Schedule, Uses,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -90,6 +90,7 @@ fn shard_queries_are_pinned() {
             ShardQuery::Forms { dir: DIR },
             ShardQuery::QueuedVersions { dir: DIR, queue: shard::VersionQueue::Kept, from: Time(2), after: Some(version_key()), limit },
             ShardQuery::Schedule { tree: DIR },
+            ShardQuery::Uses { subjects: vec![DIR] },
         ],
         golden_file("ShardQuery")
     );
@@ -206,7 +207,7 @@ fn shard_changes_are_pinned() {
             BeginSnapshot, UpdateSnapshot, ScheduleSnapshots, FreezeInodes, RecordEntries,
             StoreDigests, ReleaseSnapshot,
             MakeSubdirectory, RemoveSubdirectory, MoveFile, TraceAncestors, Delegate, Preallocate, RestartExtent,
-            QueueVersions, ScheduleThinned,
+            QueueVersions, ScheduleThinned, RecordUses, ExpireFile,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -352,6 +353,13 @@ fn shard_changes_are_pinned() {
             },
             shard::QueueVersions { dir }.into(),
             shard::ScheduleThinned { tree: dir, schedule: crate::snapshots::THINNED }.into(),
+            {
+                use eggs_proto::last_use::{UseFingerprint, UseGrain};
+                use shard::UseEvent::*;
+                let events = [Read(Time(1)), Tracked, Seen(UseFingerprint(2)), ExpiryBegun, ExpiryEnded];
+                shard::RecordUses { grain: UseGrain::FINEST, events: events.map(|event| (dir, event)).to_vec() }.into()
+            },
+            shard::ExpireFile(UnlinkFile::new(dir, name())).into(),
         ],
         golden_file("ShardChange")
     );

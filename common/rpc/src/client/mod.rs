@@ -10,7 +10,7 @@ mod tcp_counters;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -106,6 +106,8 @@ struct ConnectionConfig {
     program: String,
     limits: ClientLimits,
     observer: OnceLock<Box<dyn PathObserver>>,
+    /// Whether it opens connections for another program, which may not report its reads.
+    detaches: AtomicBool,
 }
 
 impl Client {
@@ -116,6 +118,7 @@ impl Client {
             program: program.to_owned(),
             limits,
             observer: OnceLock::new(),
+            detaches: AtomicBool::new(false),
         });
         Self {
             pool: Arc::new(ConnectionPool {
@@ -168,6 +171,7 @@ impl Client {
         kind: MessageKind,
     ) -> Result<DetachedConnection, RpcError> {
         let (config, address) = (&self.pool.config, target.address);
+        config.detaches.store(true, Ordering::Relaxed);
         let route = self.pool.with_server(address, |it| it.route.clone());
         let (_, session) = route.open_session().await?;
         target.check_server(&session.peer.claims.subject, kind)?;

@@ -189,6 +189,7 @@ impl ConnectionConfig {
                 let stream = socket::connect(relay, PacketSize::Full).await?;
                 let wishes = HelloWishes {
                     relay_to: Some(address),
+                    reports_reads: false,
                 };
                 let session = TlsSession::connect(stream, &self.credentials, &self.program, wishes);
                 Ok(Box::pin(session).await?.into_socket()?)
@@ -200,13 +201,11 @@ impl ConnectionConfig {
         &self,
         stream: TcpStream,
     ) -> Result<TlsSession, HandshakeError> {
-        TlsSession::connect(
-            stream,
-            &self.credentials,
-            &self.program,
-            HelloWishes::default(),
-        )
-        .await
+        let wishes = HelloWishes {
+            relay_to: None,
+            reports_reads: !self.detaches.load(std::sync::atomic::Ordering::Relaxed),
+        };
+        TlsSession::connect(stream, &self.credentials, &self.program, wishes).await
     }
 
     pub(super) fn explain_failure(&self, address: SocketAddr, error: HandshakeError) -> RpcError {

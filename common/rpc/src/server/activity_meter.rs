@@ -241,6 +241,7 @@ mod tests {
             address: "10.0.0.9:4000".parse().unwrap(),
             program: name.to_owned(),
             is_client: claims.subject.process_role().is_none(),
+            reports_reads: true,
             certificate: Arc::new(PeerCertificate {
                 claims,
                 chain: Vec::new(),

@@ -262,6 +262,7 @@ impl<H: Handler> ServerState<H> {
                     .map(|grant| Arc::new(grant.identity.clone())),
                 address,
                 is_client: subject.process_role().is_none(),
+                reports_reads: wishes.reports_reads,
                 program: hello.program,
                 certificate,
                 log: self.log.clone(),

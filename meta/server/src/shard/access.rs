@@ -111,6 +111,7 @@ impl ShardService {
             }
             ShardRequest::Leases(_)
             | ShardRequest::QuietShards
+            | ShardRequest::ReadLog(_)
             | ShardRequest::Lease(_)
             | ShardRequest::AwaitRecall(_)
             | ShardRequest::Quotas(_) => None,

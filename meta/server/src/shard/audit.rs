@@ -30,6 +30,7 @@ impl ShardService {
             ShardRequest::Query { .. }
             | ShardRequest::Leases(_)
             | ShardRequest::QuietShards
+            | ShardRequest::ReadLog(_)
             | ShardRequest::Lease(_)
             | ShardRequest::AwaitRecall(_)
             | ShardRequest::Quotas(_) => None,

@@ -82,6 +82,7 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
         // No client gets a lease of an audited directory.
         ShardRequest::Leases(_)
         | ShardRequest::QuietShards
+        | ShardRequest::ReadLog(_)
         | ShardRequest::Lease(_)
         | ShardRequest::AwaitRecall(_)
         | ShardRequest::Quotas(_) => {
@@ -106,6 +107,7 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }
         | Q::QueuedVersions { .. }
+        | Q::Uses { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::FilesOnDisk { .. }

@@ -11,6 +11,7 @@ mod disk_weights;
 mod forms;
 mod leader;
 mod query;
+mod reads;
 mod removal;
 mod schemes;
 mod service;
@@ -54,6 +55,7 @@ pub async fn start_shard(config: ServerConfig) -> anyhow::Result<RunningServer> 
         access: AccessWatch::new(parts.host.cluster.clone()),
         leaders: ShardLeaders::default(),
         gate: CutGate::default(),
+        reads: reads::ReadRecorder::open(&parts.config.dir)?,
     };
     let groups = ShardId::all().map(|shard| GroupSpec {
         group: GroupId::of_shard(shard),
@@ -72,6 +74,8 @@ pub async fn start_shard(config: ServerConfig) -> anyhow::Result<RunningServer> 
     tokio::spawn(stop.clone().run_until_cancelled_owned(weights));
     let reporting = router.service.events.clone().run(cluster.clone());
     tokio::spawn(stop.clone().run_until_cancelled_owned(reporting));
+    let recording = router.service.reads.clone().run(cluster.clone());
+    tokio::spawn(stop.clone().run_until_cancelled_owned(recording));
     if let Some(node) = router.node.get().cloned() {
         let schemes = router.service.schemes.clone();
         let used = move || schemes.take_news();

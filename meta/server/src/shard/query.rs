@@ -23,7 +23,7 @@ enum QueryOutcome {
 
 impl ShardService {
     /// Only the leader answers the queries of fsck, because they keep a replica busy for long. It
-    /// also answers tests of locks, because only the leader sees a deadline pass.
+    /// also answers tests of locks and queries of uses, because only the leader sees time pass.
     pub(super) async fn answer_query(
         &self,
         call: &RequestContext<'_>,
@@ -40,7 +40,10 @@ impl ShardService {
         let sender = QuerySender::of_route(route, role);
         let needs_leader = matches!(
             query,
-            ShardQuery::Fsck { .. } | ShardQuery::FsckTrees { .. } | ShardQuery::TestLock { .. }
+            ShardQuery::Fsck { .. }
+                | ShardQuery::FsckTrees { .. }
+                | ShardQuery::TestLock { .. }
+                | ShardQuery::Uses { .. }
         );
         let group = &call.group;
         let point = if route == QueryRoute::AnyReplica && !needs_leader {

@@ -1,14 +1,16 @@
 //! Handles requests to shards and measures them.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use eggs_authorize::access::AccessWatch;
 use eggs_authorize::{AuditLog, QuotaWatch, RetentionWatch};
 use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::{MetaReply, MetaRequest};
-use eggs_proto::shard::{QueryRoute, QuietShard, ShardCall, ShardQuery, ShardReply, ShardRequest};
+use eggs_proto::shard::{
+    QueryRoute, QuietShard, ShardCall, ShardQuery, ShardReply, ShardRequest, UseTracking,
+};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, decode_request};
 use eggs_raft::Node;
 use eggs_rpc::{ActivityMeter, MetadataOperation, Peer, Reply, Request};
@@ -20,12 +22,16 @@ use super::data_events::DataReporter;
 use super::disk_weights::CurrentWeights;
 use super::forms::PolicyView;
 use super::leader::ShardLeaders;
+use super::reads::ReadRecorder;
 use super::schemes::SchemesInUse;
 use super::tree_totals::ChangedShards;
 use crate::errors;
 use crate::fault::FaultBox;
 use crate::metrics::ShardMetrics;
 use crate::router::MessageService;
+
+/// How long a request that counts as a read waits until that is on the disk.
+const LOG_WAIT: Duration = Duration::from_millis(500);
 
 /// Handles requests to all shards of this server.
 pub(super) struct ShardService {
@@ -50,6 +56,8 @@ pub(super) struct ShardService {
     pub leaders: ShardLeaders,
     /// Delays changes while a client takes a cut.
     pub gate: CutGate,
+    /// Reads of files under a policy on use.
+    pub reads: Arc<ReadRecorder>,
 }
 
 impl MessageService for ShardService {
@@ -58,7 +66,11 @@ impl MessageService for ShardService {
     async fn serve_message(&self, node: &Arc<Node>, peer: &Peer, request: Request) -> Reply {
         let answer = self.dispatch_request(node, peer, &request).await;
         errors::log_bad_peer(peer, &answer);
-        errors::encode_reply(&answer)
+        let mut reply = errors::encode_reply(&answer);
+        if peer.is_client && peer.reports_reads {
+            reply.payload = self.cluster.fetched_use_tracking().to_payload().into();
+        }
+        reply
     }
 
     fn cluster(&self) -> &ClusterClient {
@@ -104,6 +116,12 @@ impl ShardService {
             origin: peer.role,
             deadline: sent.deadline.into_std(),
         };
+        let grain = peer.is_client.then(|| self.cluster.fetched_use_tracking());
+        let grain = grain.and_then(UseTracking::grain);
+        let mut used = Vec::from_iter(grain.and(eggs_shard::copied_by(&request)));
+        if grain.is_some() && !peer.reports_reads {
+            used.extend(eggs_shard::exposed_by(&request));
+        }
         // In boxes, because other requests must not pay for the size of these futures.
         let reply = match peer.identity.as_deref() {
             Some(identity) => Box::pin(self.answer_restricted(call, peer, identity, request)).await,
@@ -112,6 +130,14 @@ impl ShardService {
             }
             None => self.answer_request(call, peer, request).await,
         };
+        if let (Some(grain), Ok(reply)) = (grain, &reply) {
+            let found = eggs_shard::found_by(reply).filter(|_| !peer.reports_reads);
+            if (self.reads).note_reads(call, grain, used.into_iter().chain(found))? {
+                // A failing disk must not fail the request. Its log then gets another number.
+                let soon = call.deadline.min(Instant::now() + LOG_WAIT);
+                Box::pin(self.reads.wait_until_durable(soon)).await;
+            }
+        }
         match reply {
             Ok(ShardReply::Directory(info)) => Ok(view.show(&self.cluster.known_cluster(), info)),
             reply => reply,
@@ -181,6 +207,11 @@ impl ShardService {
                     MetadataOperation::Query,
                 )
             }
+            ShardRequest::ReadLog(request) => {
+                let grain = self.cluster.fetched_use_tracking().grain();
+                let answer = Box::pin(self.reads.answer_request(call, grain, request));
+                (answer.await, MetadataOperation::Query)
+            }
             ShardRequest::Quotas(dir) => {
                 let found = Box::pin(self.quotas.quotas_above(dir, Deadline::at(call.deadline)));
                 let answer = found.await.map(ShardReply::Quotas);
@@ -231,6 +262,7 @@ fn directory_of(request: &ShardRequest) -> Option<eggs_proto::InodeId> {
         ShardRequest::Lease(wanted) => Some(wanted.dir),
         ShardRequest::Leases(_)
         | ShardRequest::QuietShards
+        | ShardRequest::ReadLog(_)
         | ShardRequest::Quotas(_)
         | ShardRequest::AwaitRecall(_) => None,
     }

@@ -79,6 +79,7 @@ impl Handler for FakeRegistry {
             Ok(RegistryRequest::GetSettings(GetSettings)) => {
                 Ok(RegistryReply::Settings(ClusterSettings::default()))
             }
+            Ok(RegistryRequest::ListTrackedTrees(_)) => Ok(RegistryReply::TrackedTrees(Vec::new())),
             Ok(RegistryRequest::ListIdentities(ListIdentities)) => {
                 let served = self.map.lock();
                 Ok(RegistryReply::Identities(served.identities.clone()))

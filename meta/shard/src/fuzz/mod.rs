@@ -12,10 +12,11 @@ use std::time::Duration;
 use eggs_machine::{ApplyContext, Fault, MemoryStore, StateMachine};
 use eggs_proto::fsck::FsckCursor;
 use eggs_proto::hello::PeerRole;
+use eggs_proto::last_use::UseGrain;
 use eggs_proto::shard::{
-    DirectoryCursor, Lease, LeaseDetail, LeaseRequest, LeasedName, LeasedNames, NameScope,
-    NewTransient, QueueVersions, ShardChange as C, ShardQuery as Q, ShardReply, SortedListing,
-    StartedFile, Touched, VersionQueue,
+    DirectoryCursor, ExpireFile, Lease, LeaseDetail, LeaseRequest, LeasedName, LeasedNames,
+    NameScope, NewTransient, QueueVersions, RecordUses, ShardChange as C, ShardQuery as Q,
+    ShardReply, SortedListing, StartedFile, Touched, UnlinkFile, UseEvent, VersionQueue,
 };
 use eggs_proto::{BlockId, Cookie, DiskId, InodeId, NameHash, ShardId, Time, decode, encode};
 use proptest::prelude::{ProptestConfig, any, prop, proptest};
@@ -77,6 +78,9 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
             limit,
         },
         Q::Schedule { tree: dir },
+        Q::Uses {
+            subjects: vec![dir, inode],
+        },
         Q::VisitTransients {
             after: Some((Time(generator.number()), inode)),
             limit,
@@ -283,6 +287,23 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
                 .is_ok()
         {
             *accepted.entry("QueueVersions").or_insert(0) += 1;
+        }
+        if seed % 16 == 1 {
+            let (dir, key, _) = generator.version();
+            let events = vec![
+                (dir, UseEvent::Tracked),
+                (dir.to_catalog(), UseEvent::Tracked),
+            ];
+            let (grain, unlink) = (UseGrain::DAY, UnlinkFile::new(dir, key.name));
+            for change in [
+                C::from(RecordUses { grain, events }),
+                ExpireFile(unlink).into(),
+            ] {
+                if bench.serve(change.clone()).is_ok() {
+                    *accepted.entry(change.kind()).or_insert(0) += 1;
+                }
+                seen = check_touched(&change, change.footprint().touched, &seen, &bench);
+            }
         }
         ask_everything(&bench, &mut generator);
     }

@@ -368,6 +368,7 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>, now: Time) -> Option<DraftS
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }
         | Q::QueuedVersions { .. }
+        | Q::Uses { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::Owners { .. }

@@ -133,13 +133,14 @@ impl ShardState<'_> {
         self.put_inode(id, &InodeRecord::Directory(record))
     }
 
-    /// Removes an inode and its extended attributes, and the delegation and schedule of a
-    /// directory.
+    /// Removes an inode with its extended attributes and its last use, and the delegation and
+    /// schedule of a directory.
     pub(crate) fn remove_inode(&mut self, id: InodeId) -> Result<(), Fault> {
         let old = self.read().inode(id)?;
         self.account_inode(id, old.as_ref(), None);
         self.list_draft(id, old.as_ref(), None)?;
         self.remove_xattrs(id)?;
+        self.remove_use_records(id)?;
         if id.is_directory() && self.read().delegation(id)?.is_some() {
             self.put_delegation(id, None);
         }

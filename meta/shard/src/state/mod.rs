@@ -31,6 +31,7 @@ mod sharers;
 mod snapshots;
 mod transient;
 mod trees;
+mod uses;
 mod version_list;
 mod version_queues;
 mod versions;

@@ -7,12 +7,14 @@ use eggs_proto::ProcessRole::Gc;
 use eggs_proto::authority::CertificateChange;
 use eggs_proto::recovery::RecoveryPlan;
 use eggs_proto::registry::{
-    GetRateAllowance, GetSettings, IssueIdentity, ListCertificates, ListIdentities, RaiseLevel,
-    RenewIdentity, RevokeIdentity, SetQuota,
+    GetRateAllowance, GetSettings, IssueIdentity, ListCertificates, ListIdentities,
+    ListTrackedTrees, RaiseLevel, RenewIdentity, RevokeIdentity, SetQuota, SetUsePolicy,
 };
 use eggs_proto::settings::SettingChange;
-use eggs_proto::{CallError, CallResult};
-use eggs_registry_state::{RegistryCommand, client_identities, read_certificates};
+use eggs_proto::{CallError, CallResult, LAST_USE, Refusal};
+use eggs_registry_state::{
+    RegistryCommand, client_identities, named_entries, read_certificates, tracked_trees,
+};
 
 use crate::operation::{AuditEntry, Caller, Operation, RequestContext, SERVERS};
 
@@ -81,6 +83,40 @@ impl Operation for SetQuota {
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
         tracing::info!(dir = %self.dir, limits = ?self.limits, "the quota of a directory is set");
         cx.propose(self).await
+    }
+}
+
+impl Operation for SetUsePolicy {
+    const CALLER: Caller<Self> = Caller::Authority;
+
+    /// A collector removes the policy of a directory that is gone.
+    fn caller(&self) -> Caller<Self> {
+        self.policy.map_or(Caller::Role(&[Gc]), |_| Self::CALLER)
+    }
+
+    fn audit_entry(&self) -> Option<AuditEntry> {
+        Some(match self.policy {
+            Some(policy) => AuditEntry::new("set use policy", format!("{} {policy:?}", self.dir)),
+            None => AuditEntry::new("clear use policy", self.dir),
+        })
+    }
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        let map = cx
+            .read_state(|store| named_entries(store, &[], &[]))
+            .await?;
+        if !map.level.permits(&LAST_USE) {
+            return Err(Refusal::Unsupported.into());
+        }
+        cx.propose(self).await
+    }
+}
+
+impl Operation for ListTrackedTrees {
+    const CALLER: Caller<Self> = Caller::Unrestricted;
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        cx.read_state(tracked_trees).await
     }
 }
 

@@ -33,7 +33,7 @@ async fn block_server_gets_no_keys_and_cannot_change_other_servers() {
         }
     }
     allowed.sort_unstable();
-    let queries = "GetClock GetDataStatus GetHealth GetLastKnown GetSettings GetUpgradeStatus ListDisks ListIdentities ListLostProcesses ListReviews ListWork";
+    let queries = "GetClock GetDataStatus GetHealth GetLastKnown GetSettings GetUpgradeStatus ListDisks ListIdentities ListLostProcesses ListReviews ListTrackedTrees ListWork";
     assert_eq!(allowed.join(" "), queries);
     for name in ["blocks99", "gc0", "cdc0", "shard0", "client"] {
         let peer = replicas.client_as(named(name));

@@ -210,6 +210,12 @@ pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
         }
         .into(),
         GetSettings.into(),
+        eggs_proto::registry::ListTrackedTrees.into(),
+        eggs_proto::registry::SetUsePolicy {
+            dir: ROOT,
+            policy: Some(Default::default()),
+        }
+        .into(),
         ListWork.into(),
         GetDataStatus.into(),
         eggs_proto::damage::DataEvent::OtherPolicy.into(),

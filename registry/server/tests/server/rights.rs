@@ -19,7 +19,7 @@ const RIGHTS: &[(&str, &str)] = &[
     (
         "client, shard, cdc, blocks, gc",
         "GetMap GetMapPart GetLastKnown GetHealth GetDataStatus ListWork GetUpgradeStatus \
-         ListLostProcesses GetClock ListDisks ListReviews ReportTroubles",
+         ListLostProcesses GetClock ListDisks ListReviews ReportTroubles ListTrackedTrees",
     ),
     ("client, gc", "ReportScheduledJob ListScheduledJobs"),
     ("client", "IssueSignInCode"),
@@ -40,14 +40,14 @@ const RIGHTS: &[(&str, &str)] = &[
     ("own gc", "ReportWork"),
     (
         "gc",
-        "NoteReview ListDamageReporters ChangeSetting/converted",
+        "NoteReview ListDamageReporters ChangeSetting/converted SetUsePolicy/clear",
     ),
     (
         "",
         "SetDiskState ChangeSetting SetQuota RaiseLevel NoteRecovery IssueIdentity \
          RenewIdentity RevokeIdentity GetRateAllowance ListCertificates ChangeCertificates SignIn \
          SignOut VerifyToken IssueMetricsToken RevokeMetricsToken ListMetricsTokens \
-         GetLoadSources Heartbeat/clock",
+         GetLoadSources Heartbeat/clock SetUsePolicy",
     ),
 ];
 
@@ -98,6 +98,11 @@ fn all_requests(about: &str) -> BTreeMap<&'static str, RegistryRequest> {
         parts: Default::default(),
     };
     all.insert("ChangeSetting/converted", converted.into());
+    let (dir, policy) = (InodeId::ROOT, None);
+    all.insert(
+        "SetUsePolicy/clear",
+        eggs_proto::registry::SetUsePolicy { dir, policy }.into(),
+    );
     all
 }
 

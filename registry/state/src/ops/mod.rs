@@ -30,6 +30,7 @@ mod review_disk;
 mod revoke_identity;
 mod set_disk_state;
 mod set_quota;
+mod set_use_policy;
 
 pub use change_certificates::{known_certificate, read_certificates, read_revocations};
 pub use change_setting::read_settings;
@@ -50,3 +51,4 @@ pub use observe::Observation;
 pub(crate) use observe::observe_heartbeats;
 pub(crate) use raise_level::raise_level;
 pub use review_disk::read_reviews;
+pub use set_use_policy::tracked_trees;

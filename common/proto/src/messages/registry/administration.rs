@@ -17,6 +17,17 @@ pub struct SetQuota {
     pub limits: Option<QuotaLimits>,
 }
 
+/// Sets or removes the policy on use of a directory. It needs [`LAST_USE`](crate::LAST_USE).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetUsePolicy {
+    pub dir: InodeId,
+    pub policy: Option<crate::last_use::UsePolicy>,
+}
+
+/// Returns all directories with a policy on use.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListTrackedTrees;
+
 /// Raises the feature level of the cluster. Idempotent. Refused with `Unsupported` unless every
 /// registered process supports the new level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::activity::LoadSources;
 use crate::authority::{CertificateChange, CertificateList};
 use crate::damage::{DataEvent, DataStatus};
+use crate::last_use::TrackedTree;
 use crate::location::{ClaimVerdicts, DiskReview, LocationClaim, ReviewProgress};
 use crate::meta::GroupMembers;
 use crate::recovery::{LastKnown, LostProcess, RecoveryPlan};
@@ -120,6 +121,8 @@ macro_rules! registry_requests {
             ListScheduledJobs(ListScheduledJobs) -> Vec<ScheduledJobStatus>,
             GetLoadSources(GetLoadSources) -> Option<LoadSources>,
             ReportTroubles(ReportTroubles) -> (),
+            SetUsePolicy(SetUsePolicy) -> (),
+            ListTrackedTrees(ListTrackedTrees) -> Vec<TrackedTree>,
         }
     };
 }
@@ -183,4 +186,5 @@ define_replies! {
     Nodes(Vec<NodeId>),
     ScheduledJobs(Vec<ScheduledJobStatus>),
     Load(Option<LoadSources>),
+    TrackedTrees(Vec<TrackedTree>),
 }

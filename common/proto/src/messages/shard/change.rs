@@ -9,10 +9,10 @@ use super::{
     CommittedFile, ConvertExtent, CreateDirectory, CreateFile, CreateSymlink, CreateTransient,
     CreateWithExtent, DelegateDirectories, DelegatedDirectory, DelegationBatch, DestroyTransient,
     DetachDirectory, DiscardUnnamed, DiscardVersion, DraftSuccessor, DropReference, EndDraft,
-    FinishRepair, FreezeInodes, GarbageErased, HardLink, JobProgress, KeepAlive, LockDentry,
-    LockRange, LockVersion, LockedDentry, MakeSubdirectory, MarkBlocks, MarkDeleted, MoveFile,
-    NewDentry, NewTransient, PlacedBlock, PreallocateExtents, Publish, QueueVersions,
-    RecordEntries, ReleaseDentry, ReleaseSnapshot, RelinkExtent, RemoveDirectory,
+    ExpireFile, FinishRepair, FreezeInodes, GarbageErased, HardLink, JobProgress, KeepAlive,
+    LockDentry, LockRange, LockVersion, LockedDentry, MakeSubdirectory, MarkBlocks, MarkDeleted,
+    MoveFile, NewDentry, NewTransient, PlacedBlock, PreallocateExtents, Publish, QueueVersions,
+    RecordEntries, RecordUses, ReleaseDentry, ReleaseSnapshot, RelinkExtent, RemoveDirectory,
     RemoveSubdirectory, RemoveXattr, RenameDentry, RenewDraft, ReplaceBlocks, ReportReferences,
     ReportTrees, ReserveFiles, ReserveName, RestartExtent, RestoreDentry, ReviveDirectory,
     SaveDraft, ScheduleSnapshots, ScheduleThinned, SetAttributes, SetLocks, SetPolicy, SetXattr,
@@ -119,6 +119,8 @@ macro_rules! shard_changes {
             RestartExtent(RestartExtent) -> Vec<PlacedBlock>,
             QueueVersions(QueueVersions) -> JobProgress,
             ScheduleThinned(ScheduleThinned) -> (),
+            RecordUses(RecordUses) -> (),
+            ExpireFile(ExpireFile) -> (),
         }
     };
 }
@@ -155,6 +157,7 @@ impl ShardChange {
             Self::SetLocks(request) if request.is_recallable() => level.permits(&RECALLED_LOCKS),
             Self::QueueVersions(_) => level.permits(&crate::COLLECTION_QUEUES),
             Self::ScheduleThinned(_) => level.permits(&crate::THINNED_SCHEDULES),
+            Self::RecordUses(_) | Self::ExpireFile(_) => level.permits(&crate::LAST_USE),
             Self::RestartExtent(_)
             | Self::SetPolicy(SetPolicy {
                 policy: Policy::Redundancy(_),

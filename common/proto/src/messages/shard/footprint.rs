@@ -52,6 +52,7 @@ macro_rules! housekeeping {
             | $crate::shard::ShardChange::SettleAbandoned(_)
             | $crate::shard::ShardChange::ReleaseSnapshot(_)
             | $crate::shard::ShardChange::QueueVersions(_)
+            | $crate::shard::ShardChange::RecordUses(_)
     };
 }
 
@@ -185,7 +186,7 @@ impl C {
             },
             C::CreateFile(c) => edits_name(c.dir, &c.name),
             C::Symlink(c) => edits_name(c.dir, &c.name),
-            C::Unlink(c) => edits_name(c.dir, &c.name),
+            C::Unlink(c) | C::ExpireFile(super::ExpireFile(c)) => edits_name(c.dir, &c.name),
             C::MarkDeleted(c) => edits_name(c.dir, &c.name),
             C::DiscardVersion(c) => edits_name(c.dir, &c.name),
             C::LockDentry(c) => edits_name(c.dir, &c.name),

@@ -20,6 +20,7 @@ mod snapshot;
 mod sorted;
 mod totals;
 mod transaction;
+mod uses;
 mod versioning;
 mod write;
 
@@ -83,6 +84,9 @@ pub use transaction::{
     ReleaseAction, ReleaseDentry, RestoreDentry, ReviveDirectory, SettleAbandoned, SettleDirectory,
     TraceAncestors,
 };
+pub use uses::{
+    ExpireFile, LoggedReads, ReadLogRequest, RecordUses, UseEvent, UseRecords, UseTracking,
+};
 pub use versioning::{DiscardVersion, MarkDeleted, MarkerKind, VersionKind};
 pub use write::{
     AbortTransient, AddExtent, AddHole, AddInline, CertifyExtent, CreateFile, CreateTransient,
@@ -134,6 +138,8 @@ pub enum ShardRequest {
     /// Asks the leader which of the shards that its process leads are quiesced. Not for restricted
     /// clients. → `Quiet`
     QuietShards,
+    /// Tells or asks a server of the reads that no commit has recorded.
+    ReadLog(ReadLogRequest),
 }
 
 /// A shard whose leader has had no change for a while (ADR 108).

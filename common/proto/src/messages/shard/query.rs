@@ -219,6 +219,9 @@ pub enum ShardQuery {
     },
     /// The whole schedule of a directory. `Catalog` leaves its periods out. → `Schedule`
     Schedule { tree: InodeId },
+    /// The records of up to [`USE_BATCH_MAX`](crate::last_use::USE_BATCH_MAX) subjects. It needs
+    /// [`LAST_USE`](crate::LAST_USE). → `Uses`
+    Uses { subjects: Vec<InodeId> },
 }
 
 impl ShardQuery {
@@ -278,6 +281,7 @@ impl ShardQuery {
             | Self::HeldSpace { .. }
             | Self::HoldingFiles { .. }
             | Self::Subdirectories { .. }
+            | Self::Uses { .. }
             | Self::Usage
             | Self::Fsck { .. }
             | Self::FsckTrees { .. } => None,

@@ -145,6 +145,8 @@ pub enum ShardReply {
     Settings(DirectorySettings),
     Forms(crate::redundancy::ExtentForms),
     Schedule(Option<ThinnedSchedule>),
+    Uses(super::UseRecords),
+    LoggedReads(super::LoggedReads),
 }
 
 variants! {
@@ -173,6 +175,8 @@ variants! {
     Settled(DraftSuccessor)
     Settings(DirectorySettings)
     Schedule(Option<ThinnedSchedule>)
+    Uses(super::UseRecords)
+    LoggedReads(super::LoggedReads)
     Preallocated(Vec<StartedFile>)
     Published(NewDentry)
     LockConflict(Option<LockRange>)

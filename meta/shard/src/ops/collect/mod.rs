@@ -11,4 +11,5 @@ mod destroy_transient;
 mod drop_reference;
 mod garbage_erased;
 mod queue_versions;
+mod record_uses;
 mod remove_directory;

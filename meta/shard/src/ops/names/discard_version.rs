@@ -69,10 +69,10 @@ fn discard_current(
     dir.set_version(state, &key, Some(record))
 }
 
-const fn as_discarded(record: VersionRecord, state: &ShardState<'_>) -> VersionRecord {
+fn as_discarded(record: VersionRecord, state: &ShardState<'_>) -> VersionRecord {
     VersionRecord {
         kind: VersionKind::Discarded,
-        removed_steady: state.steady,
+        removed_steady: state.steady.max(record.removed_steady), // an expired file stays longer
         ..record
     }
 }

@@ -37,6 +37,7 @@ pub(crate) fn read_only_subject(query: &Q) -> Option<InodeId> {
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }
         | Q::QueuedVersions { .. }
+        | Q::Uses { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::VisitCatalogs { .. }
