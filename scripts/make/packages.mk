@@ -62,4 +62,4 @@ kubernetes-test: build ## installs both Helm charts on a Kubernetes node in name
 		python3 packages/test/kubernetes.py $$image $(BIN) $(EGGSFS_CACHE)/kubernetes
 
 crates:
-	cargo package --locked $(addprefix -p eggs-,proto machine trace rpc cluster erasure fsck client object-store) $(ARGS)
+	cargo package --locked $(addprefix -p eggs-,proto machine collections trace rpc cluster erasure fsck client object-store) $(ARGS)

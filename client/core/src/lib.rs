@@ -158,7 +158,8 @@ pub use read::{FileReader, RebuiltBlock, SeekTarget};
 pub use read_from::{NotAReplica, ReadFrom};
 pub use tree::{
     EntryPath, OptionalResult, PathCause, PathContext, PathError, RemovalCounts, RunMode,
-    TreeEntry, TreeOptions, TreeWalk, Undeleted, fold_tree, push_if_newest,
+    TREE_SCRATCH, TreeEntry, TreeOptions, TreeWalk, Undeleted, fold_in_batches, fold_tree,
+    push_if_newest,
 };
 pub use write::{
     ChangedRanges, CommitTarget, FileEditor, FileInDirectory, FileWriter, Publication, Published,

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use eggs_client::fold_tree;
 use eggs_client::snapshot::{DigestDetail, MerkleDigest, TreeFingerprint};
 use eggs_proto::{DEPTH_MAX, InodeKind, Name};
+use futures::TryStreamExt as _;
 use futures::future::try_join_all;
 use tokio::sync::OnceCell;
 
@@ -102,7 +103,7 @@ async fn compare_on_shard(
         return Ok(None);
     };
     if before.original == Some(after.attributes.inode) {
-        let changed = after.list_images(old.inode()).await?;
+        let changed: BTreeMap<_, _> = after.stream_images(old.inode()).try_collect().await?;
         let mut former = find_entries(old, changed.keys()).await?;
         let pair = |(name, new)| {
             let old = former.remove(&name);

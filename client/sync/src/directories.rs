@@ -1,24 +1,26 @@
 //! The walk over both trees. A directory gets its attributes after all its entries.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use eggs_client::fold_tree;
+use eggs_client::fold_in_batches;
 use eggs_proto::{DEPTH_MAX, Name};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::OnceCell;
 
+use crate::batches::{EntryBatch, JoinedEntries, SortedEntries};
 use crate::changes::find_entries;
 use crate::error::{EntryResult, of_source};
 use crate::files::FileJob;
 use crate::owners::{OWNER_BITS, READ_BITS, narrowed_mode};
-use crate::target::{self, ScratchDirectories, is_temporary, partial_name};
+use crate::target::{self, ScratchDirectories};
 use crate::top::{SyncRun, TRANSIT_MIB};
 use crate::{
-    DirectoryListing, EntryAction, EntryPair, ExtraEntries, NodePlace, NodeRef, SyncCause,
-    SyncError, SyncTarget, TreeNode, join_name, list_changes,
+    EntryAction, EntryPair, ExtraEntries, NodePlace, NodeRef, SyncCause, SyncError, SyncTarget,
+    TreeNode, join_name, list_changes,
 };
 
 /// A directory of the source with its copy.
@@ -35,9 +37,12 @@ pub(crate) struct DirectoryJob {
     /// What interrupted copies have left of its files. They can resume from there.
     leftovers: RefCell<Vec<Name>>,
     pub(crate) has_failed: Cell<bool>,
-    /// Whether some of its entries are [`LaterWork`].
+    /// Whether some entries in it or below it are [`LaterWork`].
     waits: Cell<bool>,
 }
+
+/// A directory with the entries that follow its current batch.
+type OpenDirectory = (Rc<DirectoryJob>, Option<Box<JoinedEntries>>);
 
 /// What follows the walk.
 #[derive(Default)]
@@ -129,13 +134,24 @@ impl SyncRun<'_> {
 
     async fn walk_tree(&self, top: DirectoryJob, later: &LaterWork) -> Result<(), SyncError> {
         let enter = async |dir: DirectoryJob| {
-            let dir = Rc::new(dir);
-            let below = Box::pin(self.sync_entries(&dir, later)).await?;
-            Ok((dir, below))
+            if dir.is_new {
+                self.count_entry(EntryAction::Create, &dir.source, &dir.path)?;
+            }
+            let batch = Box::pin(self.list_both(&dir)).await;
+            Box::pin(self.sync_batch(Rc::new(dir), batch, later)).await
         };
-        let leave = async |dir: Rc<DirectoryJob>, below: Vec<bool>| {
-            if !dir.waits.get() && !below.contains(&true) {
-                return self.finish_directory(dir).await.map(|()| false);
+        let leave = async |(dir, rest): OpenDirectory, below: Vec<bool>| {
+            dir.waits.set(dir.waits.get() || below.contains(&true));
+            if let Some(rest) = rest {
+                let batch = Box::pin(rest.read_batch()).await;
+                let next = Box::pin(self.sync_batch(dir, batch, later)).await;
+                return next.map(ControlFlow::Continue);
+            }
+            if !dir.waits.get() {
+                return self
+                    .finish_directory(dir)
+                    .await
+                    .map(|()| ControlFlow::Break(false));
             }
             self.tolerate(
                 dir.scratch
@@ -149,9 +165,9 @@ impl SyncRun<'_> {
                 .entry(dir.path.iter().count())
                 .or_default()
                 .push(dir);
-            Ok(true)
+            Ok(ControlFlow::Break(true))
         };
-        fold_tree(top, enter, leave).await.map(drop)
+        fold_in_batches(top, enter, leave).await.map(drop)
     }
 
     pub(crate) fn is_included(&self, path: &Path, node: &TreeNode) -> bool {
@@ -160,11 +176,8 @@ impl SyncRun<'_> {
             && !patterns.any(|it| it.matches(path, node.is_directory()))
     }
 
-    /// Returns the names of the source to look at, and the entries of the target for them.
-    async fn list_both(
-        &self,
-        dir: &DirectoryJob,
-    ) -> EntryResult<(BTreeMap<Name, EntryPair>, DirectoryListing)> {
+    /// Returns the first batch of a directory. The changes since a base are all in one.
+    async fn list_both(&self, dir: &DirectoryJob) -> EntryResult<EntryBatch> {
         if dir.path.iter().count() > DEPTH_MAX {
             return Err(of_source(SyncCause::TooDeep));
         }
@@ -172,47 +185,38 @@ impl SyncRun<'_> {
         if !dir.is_new && self.narrowed_access(dir) != (dir.target.facts.mode, None) {
             self.open_directory(dir).await?;
         }
-        let mut pairs = list_changes(dir.base.as_deref(), Some(&dir.source))
-            .await
-            .map_err(of_source)?;
-        if dir.is_new {
-            return Ok((pairs, DirectoryListing::new()));
+        if let Some(base) = &dir.base {
+            let changes = list_changes(Some(base), Some(&dir.source)).await;
+            let pairs = changes.map_err(of_source)?;
+            return Ok(EntryBatch {
+                live: find_entries(&dir.target, pairs.keys()).await?,
+                pairs,
+                ..EntryBatch::default()
+            });
         }
-        if dir.base.is_some() {
-            let live = find_entries(&dir.target, pairs.keys()).await?;
-            return Ok((pairs, live));
-        }
-        if dir.target.facts.mode & 0o500 != 0o500 {
-            self.open_directory(dir).await?;
-        }
-        let (live, mut resumable) = (dir.target.list_entries().await?, None);
-        for name in live.keys() {
-            if is_temporary(name) && !pairs.contains_key(name) {
-                let all = resumable.get_or_insert_with(|| {
-                    HashSet::<String>::from_iter(pairs.keys().map(|it| partial_name(it.as_bytes())))
-                });
-                if all.contains(&target::strip_part_number(name)) {
-                    dir.leftovers.borrow_mut().push(name.clone());
-                    continue;
-                }
+        let source = SortedEntries::list(&dir.source, &self.sorts).await;
+        let source = source.map_err(of_source)?;
+        let target = if dir.is_new {
+            SortedEntries::empty(&dir.target)?
+        } else {
+            if dir.target.facts.mode & 0o500 != 0o500 {
+                self.open_directory(dir).await?;
             }
-            pairs.entry(name.clone()).or_default();
-        }
-        Ok((pairs, live))
+            SortedEntries::list(&dir.target, &self.sorts).await?
+        };
+        JoinedEntries::new(source, target).read_batch().await
     }
 
-    /// Copies the entries of one directory, and returns its subdirectories.
-    async fn sync_entries(
+    /// Copies the entries of one batch, and returns its subdirectories.
+    async fn sync_batch(
         &self,
-        dir: &Rc<DirectoryJob>,
+        dir: Rc<DirectoryJob>,
+        batch: EntryResult<EntryBatch>,
         later: &LaterWork,
-    ) -> Result<Vec<DirectoryJob>, SyncError> {
-        if dir.is_new {
-            self.count_entry(EntryAction::Create, &dir.source, &dir.path)?;
-        }
-        let (pairs, mut present) = self
-            .tolerate(self.list_both(dir).await, &dir.path)?
-            .unwrap_or_default();
+    ) -> Result<(OpenDirectory, Vec<DirectoryJob>), SyncError> {
+        let batch = self.tolerate(batch, &dir.path)?.unwrap_or_default();
+        let (pairs, mut present, rest) = (batch.pairs, batch.live, batch.rest);
+        dir.leftovers.borrow_mut().extend(batch.leftovers);
         let (mut extra, mut jobs) = (Vec::new(), Vec::new());
         for (name, EntryPair { old: base, new }) in pairs {
             let (path, live) = (join_name(&dir.path, &name), present.remove(&name));
@@ -244,7 +248,7 @@ impl SyncRun<'_> {
             let path = join_name(&dir.path, &name);
             let may_go =
                 self.options.extra == ExtraEntries::Remove && self.is_included(&path, &live);
-            if may_go && Box::pin(self.remove_extra(dir, &name, live)).await? {
+            if may_go && Box::pin(self.remove_extra(&dir, &name, live)).await? {
                 jobs.borrow_mut().extend(job);
             } else if job.is_some() {
                 self.tolerate::<()>(Err(SyncCause::OtherKind.into()), &path)?;
@@ -253,7 +257,7 @@ impl SyncRun<'_> {
         })
         .await?;
         let (linked, jobs): (Vec<_>, _) = jobs.take().into_iter().partition(FileJob::has_links);
-        dir.waits.set(!linked.is_empty());
+        dir.waits.set(dir.waits.get() || !linked.is_empty());
         later.linked.borrow_mut().extend(linked);
         let below = RefCell::new(Vec::new());
         let place = async |job: FileJob| {
@@ -268,7 +272,7 @@ impl SyncRun<'_> {
             Ok(())
         };
         run_each(jobs, place).await?;
-        Ok(below.take())
+        Ok(((dir, rest), below.take()))
     }
 
     /// Copies an entry that is no hard link.

@@ -3,18 +3,20 @@
 //! A directory stays if one of its entries does: one that is excluded, that has a setting, or that
 //! the copy fails to remove. A dry run makes the same walk, so it lists the same entries.
 
+use std::io;
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 
-use eggs_client::fold_tree;
+use eggs_client::{TREE_SCRATCH, fold_in_batches};
+use eggs_collections::MergeSort;
 use eggs_proto::Name;
 
+use crate::batches::{BATCH_ENTRIES, SortedEntries};
 use crate::directories::DirectoryJob;
 use crate::error::EntryResult;
 use crate::owners::OWNER_BITS;
 use crate::top::SyncRun;
-use crate::{
-    DirectoryListing, EntryAction, NodeRef, SyncCause, SyncError, TreeNode, join_name, target,
-};
+use crate::{NodeRef, SyncCause, SyncError, join_name, target};
 
 /// An entry of the target that has to go.
 struct ExtraEntry {
@@ -22,6 +24,17 @@ struct ExtraEntry {
     name: Name,
     node: NodeRef,
     path: PathBuf,
+}
+
+/// An extra entry while the copy removes what is below it.
+struct OpenRemoval {
+    entry: ExtraEntry,
+    /// `None` after the last batch.
+    rest: Option<SortedEntries>,
+    /// Whether an entry below it stays, and so the entry itself.
+    stays: bool,
+    /// The names that are gone. They count one by one only if the entry stays.
+    gone: MergeSort<Name, ()>,
 }
 
 impl SyncRun<'_> {
@@ -46,35 +59,73 @@ impl SyncRun<'_> {
         };
         let enter = async |entry: ExtraEntry| {
             let _permit = self.admit_entry(0).await;
-            let listed =
-                self.tolerate(Box::pin(self.list_extra(&entry.node)).await, &entry.path)?;
-            let count = listed.as_ref().map(DirectoryListing::len);
-            let below = listed.into_iter().flatten().map(|(name, node)| ExtraEntry {
-                dir: entry.node.clone(),
-                path: join_name(&entry.path, &name),
-                name,
-                node,
+            let rest = self.tolerate(Box::pin(self.list_extra(&entry.node)).await, &entry.path)?;
+            let mut open = Box::new(OpenRemoval {
+                entry,
+                stays: rest.is_none(),
+                rest,
+                gone: MergeSort::new(TREE_SCRATCH, BATCH_ENTRIES),
             });
-            let below = Vec::from_iter(below.filter(|it| self.is_included(&it.path, &it.node)));
-            Ok(((entry, count), below))
+            let below = Box::pin(self.read_extra(&mut open)).await?;
+            Ok((open, below))
         };
-        // Returns the entry if it is gone. Otherwise its removed entries count one by one.
-        let leave = async |(entry, count): (ExtraEntry, _), below: Vec<Option<ExtraEntry>>| {
-            if count == Some(below.len()) && below.iter().all(Option::is_some) {
-                let removed = Box::pin(self.remove_one(&entry)).await;
-                if self.tolerate(removed, &entry.path)?.is_some() {
-                    return Ok(Some(entry));
-                }
+        // Returns the name of the entry if it is gone.
+        let leave = async |mut open: Box<OpenRemoval>, below: Vec<Option<Name>>| {
+            open.stays |= below.contains(&None);
+            let noted = (below.into_iter().flatten()).try_for_each(|it| open.gone.push(it, ()));
+            self.tolerate(noted.map_err(Into::into), &open.entry.path)?;
+            if open.rest.is_none() {
+                return Box::pin(self.finish_removal(*open))
+                    .await
+                    .map(ControlFlow::Break);
             }
-            let mut gone = below.into_iter().flatten();
-            gone.try_for_each(|it| self.count_entry(EntryAction::Remove, &it.node, &it.path))?;
-            Ok(None)
+            let below = Box::pin(self.read_extra(&mut open)).await?;
+            Ok(ControlFlow::Continue((open, below)))
         };
-        let Some(gone) = fold_tree(top, enter, leave).await? else {
-            return Ok(false);
+        let is_gone = fold_in_batches(top, enter, leave).await?.is_some();
+        if is_gone {
+            self.count_removal(&join_name(&dir.path, name));
+        }
+        Ok(is_gone)
+    }
+
+    /// Returns the next batch of the entries to remove.
+    async fn read_extra(&self, open: &mut OpenRemoval) -> Result<Vec<ExtraEntry>, SyncError> {
+        let Some(mut rest) = open.rest.take() else {
+            return Ok(Vec::new());
         };
-        self.count_entry(EntryAction::Remove, &gone.node, &gone.path)?;
-        Ok(true)
+        let read = async {
+            let batch = rest.read_batch().await?;
+            open.rest = (!rest.is_finished()?).then_some(rest);
+            EntryResult::Ok(batch)
+        };
+        let listed = self.tolerate(read.await, &open.entry.path)?;
+        let count = listed.as_ref().map(|batch| batch.len());
+        let below = listed.into_iter().flatten().map(|(name, node)| ExtraEntry {
+            dir: open.entry.node.clone(),
+            path: join_name(&open.entry.path, &name),
+            name,
+            node,
+        });
+        let below = Vec::from_iter(below.filter(|it| self.is_included(&it.path, &it.node)));
+        open.stays |= count != Some(below.len());
+        Ok(below)
+    }
+
+    async fn finish_removal(&self, open: OpenRemoval) -> Result<Option<Name>, SyncError> {
+        let OpenRemoval { entry, gone, .. } = open;
+        if !open.stays {
+            let removed = self.remove_one(&entry).await;
+            if self.tolerate(removed, &entry.path)?.is_some() {
+                return Ok(Some(entry.name));
+            }
+        }
+        let count = |record: io::Result<(Name, ())>| {
+            record.map(|(name, ())| self.count_removal(&join_name(&entry.path, &name)))
+        };
+        let counted = gone.finish().and_then(|mut all| all.try_for_each(count));
+        self.tolerate(counted.map_err(Into::into), &entry.path)?;
+        Ok(None)
     }
 
     async fn remove_one(&self, entry: &ExtraEntry) -> EntryResult<()> {
@@ -87,9 +138,9 @@ impl SyncRun<'_> {
     }
 
     /// Refuses a directory before it is emptied, if its shard would refuse to remove it.
-    async fn list_extra(&self, node: &TreeNode) -> EntryResult<DirectoryListing> {
+    async fn list_extra(&self, node: &NodeRef) -> EntryResult<SortedEntries> {
         if !node.is_directory() || node.inode().is_some_and(|it| self.returning.contains(&it)) {
-            return Ok(DirectoryListing::new());
+            return Ok(SortedEntries::empty(node)?);
         }
         if let Some(dir) = node.in_cluster() {
             let settings = dir
@@ -104,6 +155,6 @@ impl SyncRun<'_> {
         if self.rights.is_limited() && is_own && mode | OWNER_BITS != mode && !self.is_dry() {
             target::set_access(node, mode | OWNER_BITS, None).await?;
         }
-        Ok(node.list_entries().await?)
+        Ok(SortedEntries::list(node, &self.sorts).await?)
     }
 }

@@ -11,6 +11,7 @@
 //!
 //! **Invariant:** a copy narrows rights first and widens them last (ADR 124).
 
+mod batches;
 mod changes;
 mod directories;
 mod error;

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use eggs_client::snapshot::{DigestDetail, MerkleDigest, TreeFingerprint};
 use eggs_proto::{FileTime, InodeId, InodeKind, Name, SPECIAL_MASK, SYMLINK_BYTES_MAX, Xattr};
+use futures::TryStreamExt as _;
 use futures::future::LocalBoxFuture;
 use rustix::fs::FileType;
 use serde::{Deserialize, Serialize};
@@ -150,7 +151,7 @@ impl TreeNode {
     pub async fn list_entries(&self) -> Result<DirectoryListing, SyncCause> {
         match &self.place {
             NodePlace::Local(dir) => dir.list_entries().await,
-            NodePlace::Cluster(dir) => Ok(Box::pin(dir.list_entries()).await?),
+            NodePlace::Cluster(dir) => Ok(dir.stream_entries().try_collect().await?),
             NodePlace::Stored(dir) => dir.list_entries().await,
             NodePlace::Unreadable(cause) => Err(cause.clone()),
         }

@@ -11,6 +11,7 @@ use eggs_proto::{DEPTH_MAX, InodeId, Name, XattrName};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::SyncSide::{Source, Target};
+use crate::batches::SORTS_MAX;
 use crate::error::{EntryFault, EntryResult};
 use crate::node::to_name;
 use crate::owners::{OwnerRights, WantedFacts, is_label, is_system_xattr};
@@ -181,6 +182,8 @@ pub(crate) struct SyncRun<'a> {
     pub(crate) room: QuotaRoom,
     /// The directories that a dry run of a restore would move back before it copies.
     pub(crate) returning: Vec<InodeId>,
+    /// A permit for each large directory that the copy sorts.
+    pub(crate) sorts: Semaphore,
     tops: [&'a Path; 2],
     transit: Semaphore,
 }
@@ -197,6 +200,7 @@ impl<'a> SyncRun<'a> {
             counts: RefCell::default(),
             room: QuotaRoom::default(),
             returning: Vec::new(),
+            sorts: Semaphore::new(SORTS_MAX),
             tops,
             transit: Semaphore::new(TRANSIT_MIB),
         }
@@ -280,6 +284,12 @@ impl<'a> SyncRun<'a> {
         wanted
     }
 
+    pub(crate) fn count_removal(&self, path: &Path) {
+        let path = self.full_path(Target, path);
+        (self.options.on_event)(SyncEvent::Entry(EntryAction::Remove, &path));
+        self.counts.borrow_mut().removed += 1;
+    }
+
     /// Counts a handled entry, and reports what no copy of it can have.
     pub(crate) fn count_entry(
         &self,
@@ -287,11 +297,11 @@ impl<'a> SyncRun<'a> {
         node: &TreeNode,
         path: &Path,
     ) -> Result<(), SyncError> {
-        (self.options.on_event)(SyncEvent::Entry(action, &self.full_path(Target, path)));
         let (mut counts, files) = (self.counts.borrow_mut(), u64::from(!node.is_directory()));
         match action {
             EntryAction::Remove => {
-                counts.removed += 1;
+                drop(counts);
+                self.count_removal(path);
                 return Ok(());
             }
             EntryAction::Keep => counts.unchanged += files,
@@ -307,6 +317,7 @@ impl<'a> SyncRun<'a> {
             counts.other_owners += u64::from(wanted.kept_uid.and(wanted.kept_gid).is_none());
         }
         drop(counts);
+        (self.options.on_event)(SyncEvent::Entry(action, &self.full_path(Target, path)));
         if let NodePlace::Local(place) = &node.place
             && place.metadata.mtime() != node.facts.mtime.0.div_euclid(1_000_000_000)
         {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use eggs_collections::{MergeSort, ScratchSpace};
 use eggs_proto::fsck::{
     CdcFsckPage, Claim, Finding, FindingCode, FixStep, HeldLock, NameEnd, OwnerKey, PresentInode,
     ReportedTree, ShardFix, TreeFsckPage,
@@ -11,8 +12,8 @@ use eggs_proto::tree::TreeReport;
 use eggs_proto::{InodeId, TransactionId};
 use serde::{Deserialize, Serialize};
 
+use crate::RUN_RECORDS;
 use crate::loops::LoopSearch;
-use crate::merge_sort::{MergeSort, ScratchSpace};
 use crate::names::{created_at, end_name, keep_best, match_references};
 use crate::shard_join::{can_coexist, miscount_finding};
 
@@ -76,7 +77,7 @@ impl Join {
     pub const fn new(space: ScratchSpace) -> Self {
         Self {
             space,
-            facts: MergeSort::new(space),
+            facts: MergeSort::new(space, RUN_RECORDS),
             locks: Vec::new(),
             moving: BTreeSet::new(),
             running: BTreeSet::new(),
@@ -110,7 +111,8 @@ impl Join {
     /// Runs all checks and returns the suspects. The join is empty afterwards.
     pub fn finish(&mut self) -> io::Result<Vec<Finding>> {
         self.check_locks();
-        let mut sorted = std::mem::replace(&mut self.facts, MergeSort::new(self.space)).finish()?;
+        let mut sorted =
+            std::mem::replace(&mut self.facts, MergeSort::new(self.space, RUN_RECORDS)).finish()?;
         let mut loops = LoopSearch::new(self.space);
         while let Some((inode, group)) = sorted.next_group()? {
             if let Some(name) = self.check_inode(inode, &InodeFacts::from_group(group)) {

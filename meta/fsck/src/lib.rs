@@ -20,15 +20,17 @@
 
 mod join;
 mod loops;
-mod merge_sort;
 mod names;
 mod shard_join;
 mod suspects;
 
+pub use eggs_collections::ScratchSpace;
 pub use join::Join;
-pub use merge_sort::{RunFile, ScratchSpace};
 pub use shard_join::ShardJoin;
 pub use suspects::{LOOKS, Suspects};
+
+/// Records that a join sorts in memory.
+const RUN_RECORDS: usize = if cfg!(test) { 3 } else { 1 << 17 };
 
 #[cfg(test)]
 mod tests;

@@ -7,11 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use eggs_collections::{MergeSort, ScratchSpace};
 use eggs_proto::InodeId;
 use eggs_proto::fsck::Claim;
 use serde::{Deserialize, Serialize};
 
-use crate::merge_sort::{MergeSort, ScratchSpace};
+use crate::RUN_RECORDS;
 use crate::names::created_at;
 
 /// The order of the records of one directory.
@@ -35,7 +36,7 @@ impl LoopSearch {
     pub(crate) const fn new(space: ScratchSpace) -> Self {
         Self {
             space,
-            edges: MergeSort::new(space),
+            edges: MergeSort::new(space, RUN_RECORDS),
             directories: 0,
         }
     }
@@ -72,7 +73,8 @@ impl LoopSearch {
 
     /// Runs one round. A directory stays if it is an ancestor, and if its ancestor has one.
     fn jump_pointers(self) -> io::Result<Self> {
-        let mut halves = MergeSort::<InodeId, (Option<InodeId>, Option<Claim>)>::new(self.space);
+        let mut halves =
+            MergeSort::<InodeId, (Option<InodeId>, Option<Claim>)>::new(self.space, RUN_RECORDS);
         let mut current = None;
         for record in self.edges.finish()? {
             let ((dir, end), (other, name)) = record?;

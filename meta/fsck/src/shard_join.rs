@@ -4,14 +4,14 @@
 
 use std::io;
 
+use eggs_collections::MergeSort;
 use eggs_proto::fsck::{
     Claim, Finding, FindingCode, FixStep, FsckPage, HeldLock, PresentInode, ShardFix,
 };
 use eggs_proto::{BlockId, InodeId, ShardId};
 
 use crate::join::{InodeFact, InodeFacts};
-use crate::merge_sort::MergeSort;
-use crate::{Join, ScratchSpace};
+use crate::{Join, RUN_RECORDS, ScratchSpace};
 
 /// The pages of one shard. Its methods fail only if the [`ScratchSpace`] does.
 pub struct ShardJoin {
@@ -24,8 +24,8 @@ impl ShardJoin {
     /// Begins a join without pages.
     pub const fn new(space: ScratchSpace) -> Self {
         Self {
-            facts: MergeSort::new(space),
-            blocks: MergeSort::new(space),
+            facts: MergeSort::new(space, RUN_RECORDS),
+            blocks: MergeSort::new(space, RUN_RECORDS),
             locks: Vec::new(),
         }
     }

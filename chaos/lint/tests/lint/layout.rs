@@ -47,7 +47,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-rpc",
         ],
     ),
-    ("eggs-fsck", &["eggs-proto"]),
+    ("eggs-collections", &["eggs-proto"]),
+    ("eggs-fsck", &["eggs-proto", "eggs-collections"]),
     ("eggs-shard", &["eggs-proto", "eggs-machine", "eggs-fsck"]),
     ("eggs-cdc", &["eggs-proto", "eggs-machine"]),
     (
@@ -119,6 +120,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-client",
         &[
+            "eggs-collections",
             "eggs-proto",
             "eggs-rpc",
             "eggs-trace",
@@ -141,6 +143,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-fuse",
         &[
+            "eggs-collections",
             "eggs-proto",
             "eggs-open-file",
             "eggs-rpc",
@@ -161,7 +164,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-object-store",
         ],
     ),
-    ("eggs-sync", &["eggs-proto", "eggs-rpc", "eggs-client"]),
+    (
+        "eggs-sync",
+        &["eggs-collections", "eggs-proto", "eggs-rpc", "eggs-client"],
+    ),
     (
         "eggs-mirror",
         &["eggs-sync", "eggs-proto", "eggs-rpc", "eggs-client"],
@@ -279,6 +285,7 @@ const ONLY_IN_RAFT: [&str; 2] = ["openraft", "rocksdb"];
 const PURE: &[&str] = &[
     "common/proto",
     "common/machine",
+    "common/collections",
     "meta/fsck",
     "meta/shard",
     "meta/cdc",

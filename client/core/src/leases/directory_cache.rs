@@ -9,6 +9,7 @@ mod catalog;
 mod demand;
 mod names;
 mod own_changes;
+mod packing;
 mod paths;
 mod requests;
 
@@ -22,8 +23,10 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use eggs_collections::PackedMap;
 use eggs_proto::shard::{Dentry, DirectoryCursor, HashRange, LeasedFile, LeasedName, ListEntry};
 use eggs_proto::{Attributes, Extent, FileTime, InodeId, LEASE_MS, Name, NameHash};
+use serde::{Deserialize, Serialize};
 
 use super::file_cache::{CachedFile, FileCache, UnfinishedChanges};
 use crate::Page;
@@ -38,6 +41,7 @@ const NAMES_MAX: usize = if cfg!(test) { 10 } else { 1 << 20 };
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryCache {
     directories: HashMap<InodeId, CachedDirectory>,
+    packed: PackedMap<CachedDirectory>,
     files: FileCache,
     /// The directories that were used last, each with the time.
     recent: VecDeque<(InodeId, Duration)>,
@@ -48,8 +52,10 @@ pub(crate) struct DirectoryCache {
     clock: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct CachedDirectory {
+    /// How often it was unpacked.
+    unpackings: u8,
     /// Start of the current interval, and number of uses since then.
     needed: (Duration, u32),
     /// End of the lease. Until then, no other client changes the directory.
@@ -78,7 +84,6 @@ struct CachedDirectory {
     /// Number of names, as of the last lease.
     size: u64,
     demand: NameDemand,
-    names: KnownNames,
     /// The dentry of `.snapshots` under `None`, and the dentries in it.
     catalog: HashMap<Option<Name>, Dentry>,
     /// Names in unfinished changes of this client.
@@ -90,6 +95,7 @@ struct CachedDirectory {
     obscured: u64,
     /// The change time and the modification time after the latest change with a known effect.
     latest: (FileTime, FileTime),
+    names: KnownNames,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -168,6 +174,12 @@ impl CachedDirectory {
                     false
                 }
             }
+    }
+
+    /// Returns true if a lease will make the cache forget all names before it answers for one.
+    const fn awaits_first_lease(&self) -> bool {
+        let is_delegated = self.is_held || !self.delegated_until.is_zero();
+        self.lease == 0 && self.until.is_zero() && self.asking == 0 && !is_delegated
     }
 
     fn is_idle(&self, now: Duration, dir: InodeId) -> bool {
@@ -333,7 +345,7 @@ impl DirectoryCache {
     /// Returns up to `limit` entries of a directory after a position, and at least one unless the
     /// listing ends there.
     pub(crate) fn list_page(
-        &self,
+        &mut self,
         now: Duration,
         dir: InodeId,
         after: Option<&DirectoryCursor>,
@@ -341,6 +353,7 @@ impl DirectoryCache {
     ) -> Option<Page> {
         let mut page = self.leased_dir(now, dir)?.list_names(after, limit)?;
         for ListEntry { dentry, .. } in &mut page.entries {
+            self.files.unpack_file(dentry.inode);
             dentry.attributes = self.attributes(now, dentry.inode);
         }
         Some(page)
@@ -392,10 +405,14 @@ impl DirectoryCache {
 
     /// Returns the files with blocks that followed a file in the last listing of its directory.
     /// They may have changed since.
-    pub(crate) fn following_files(&self, file: InodeId, count: usize) -> Vec<KnownContent> {
-        let next = |known: &&CachedFile| self.files.get(known.next?);
-        let chain = std::iter::successors(self.files.get(file), next).skip(1);
-        chain.take(count).filter_map(known_content).collect()
+    pub(crate) fn following_files(&mut self, file: InodeId, count: usize) -> Vec<KnownContent> {
+        let mut next = self.files.unpack_file(file).and_then(|it| it.next);
+        let chain = std::iter::from_fn(|| {
+            let known = self.files.unpack_file(next?)?;
+            next = known.next;
+            Some(known_content(known))
+        });
+        chain.take(count).flatten().collect()
     }
 
     fn leased_dir(&self, now: Duration, dir: InodeId) -> Option<&CachedDirectory> {

@@ -6,18 +6,21 @@
 //! **Invariant:** an entry comes from the reply to a request for a lease, and this client has not
 //! changed the file since it sent that request. Or it is the result of a change by this client that
 //! overlapped no other.
+//!
+//! **Invariant:** a file is either packed or in use. Each change of its entry unpacks it first.
 
 use crate::memory_cache::bounded_cache;
-use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use eggs_collections::PackedMap;
 use eggs_proto::shard::LeasedFile;
 use eggs_proto::{Attributes, Extent, ExtentBody, InodeId, NameHash};
 use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
+use serde::{Deserialize, Serialize};
 
-/// The memory of all entries, in bytes.
+/// The memory of the entries in use, and again of the packed ones, in bytes.
 const BYTES_MAX: usize = 128 << 20;
 /// Approximate memory of an entry, and of each of its extents, without inline content.
 const ENTRY_BYTES: usize = 256;
@@ -25,6 +28,7 @@ const ENTRY_BYTES: usize = 256;
 #[derive(Debug)]
 pub(super) struct FileCache {
     files: Cache<InodeId, CachedFile, FileWeighter>,
+    packed: PackedMap<PackedFile>,
     /// The unfinished changes of this client, by file.
     changing: HashMap<InodeId, UnfinishedChanges>,
     /// The requests for leases that are under way, by their directory.
@@ -39,7 +43,7 @@ struct OpenRequests {
 }
 
 /// The changes of one name or file that this client has sent.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct UnfinishedChanges {
     pub(super) count: u32,
     /// True if changes overlapped, so that their order is unknown.
@@ -47,7 +51,7 @@ pub(super) struct UnfinishedChanges {
 }
 
 /// The lease that an entry comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FileOrigin {
     pub(super) dir: InodeId,
     /// The logical time at which its first reply has arrived.
@@ -68,10 +72,61 @@ pub(super) struct CachedFile {
     pub(super) next: Option<InodeId>,
 }
 
+/// A [`CachedFile`] with the fields of varying length at its end.
+#[derive(Debug, Serialize, Deserialize)]
+struct PackedFile {
+    /// Without its sizes.
+    attributes: Attributes,
+    is_large: bool,
+    origin: FileOrigin,
+    hash: NameHash,
+    next: Option<InodeId>,
+    size: u64,
+    physical_bytes: u64,
+    extents: Option<Vec<Extent>>,
+}
+
+impl From<CachedFile> for PackedFile {
+    fn from(mut file: CachedFile) -> Self {
+        Self {
+            size: std::mem::take(&mut file.attributes.size),
+            physical_bytes: std::mem::take(&mut file.attributes.physical_bytes),
+            attributes: file.attributes,
+            is_large: file.is_large,
+            origin: file.origin,
+            hash: file.hash,
+            next: file.next,
+            extents: file.extents.as_deref().map(Vec::from),
+        }
+    }
+}
+
+impl From<PackedFile> for CachedFile {
+    fn from(file: PackedFile) -> Self {
+        Self {
+            origin: file.origin,
+            attributes: Attributes {
+                size: file.size,
+                physical_bytes: file.physical_bytes,
+                ..file.attributes
+            },
+            hash: file.hash,
+            extents: file.extents.map(Arc::from),
+            is_large: file.is_large,
+            next: file.next,
+        }
+    }
+}
+
+fn new_table() -> Cache<InodeId, CachedFile, FileWeighter> {
+    bounded_cache(BYTES_MAX / ENTRY_BYTES, BYTES_MAX, FileWeighter)
+}
+
 impl Default for FileCache {
     fn default() -> Self {
         Self {
-            files: bounded_cache(BYTES_MAX / ENTRY_BYTES, BYTES_MAX, FileWeighter),
+            files: new_table(),
+            packed: PackedMap::default(),
             changing: HashMap::new(),
             requests: HashMap::new(),
         }
@@ -92,8 +147,42 @@ impl Weighter<InodeId, CachedFile> for FileWeighter {
 }
 
 impl FileCache {
+    /// Returns a file unless it is packed.
     pub(super) fn get(&self, file: InodeId) -> Option<&CachedFile> {
         self.files.get(&file)
+    }
+
+    /// Returns a file, also if it is packed.
+    pub(super) fn unpack_file(&mut self, file: InodeId) -> Option<&CachedFile> {
+        if !file.is_directory() && !self.files.contains_key(&file) {
+            self.files.insert(file, self.packed.take(file)?.into());
+        }
+        self.files.peek(&file)
+    }
+
+    pub(super) fn unpacked_count(&self) -> usize {
+        self.files.len()
+    }
+
+    pub(super) fn unpacked_files(&self) -> impl Iterator<Item = InodeId> {
+        self.files.iter().map(|(file, _)| *file)
+    }
+
+    pub(super) const fn packed_bytes(&self) -> usize {
+        self.packed.bytes()
+    }
+
+    pub(super) fn pack_files(&mut self, files: &[InodeId]) {
+        let files = files.iter().filter_map(|file| self.files.remove(file));
+        (self.packed).insert_all(files.map(|(inode, file)| (inode, file.into())));
+        while self.packed.pop_beyond(BYTES_MAX).is_some() {}
+    }
+
+    /// Replaces the table, which never shrinks by itself.
+    pub(super) fn shrink_table(&mut self) {
+        for (inode, file) in std::mem::replace(&mut self.files, new_table()).drain() {
+            self.files.insert(inode, file);
+        }
     }
 
     /// Drops a file whose name this client changes.
@@ -101,7 +190,9 @@ impl FileCache {
         if let Some(changes) = self.changing.get_mut(&file) {
             changes.overlap = true;
         }
-        self.files.remove(&file);
+        if self.files.remove(&file).is_none() {
+            self.packed.take(file);
+        }
     }
 
     /// Registers a change of this client. [`FileCache::end_change`] must follow.
@@ -141,16 +232,16 @@ impl FileCache {
         files: Vec<(NameHash, LeasedFile)>,
         has_all_extents: bool,
     ) {
-        let Entry::Occupied(mut open) = self.requests.entry(origin.dir) else {
+        let Some(mut open) = self.requests.remove(&origin.dir) else {
             return;
         };
         let mut next = None;
         for (hash, told) in files.into_iter().rev() {
             let inode = told.attributes.inode;
-            if open.get().spoiled.contains(&inode) || self.changing.contains_key(&inode) {
+            if open.spoiled.contains(&inode) || self.changing.contains_key(&inode) {
                 continue;
             }
-            let known = self.files.peek(&inode).filter(|it| it.origin == origin);
+            let known = self.unpack_file(inode).filter(|it| it.origin == origin);
             let file = CachedFile {
                 origin,
                 attributes: told.attributes,
@@ -165,14 +256,15 @@ impl FileCache {
             }
             self.files.insert(inode, file);
         }
-        open.get_mut().count -= 1;
-        if open.get().count == 0 {
-            open.remove();
+        open.count -= 1;
+        if open.count > 0 {
+            self.requests.insert(origin.dir, open);
         }
     }
 
     /// Drops the extents of a file, because its blocks may have moved.
     pub(super) fn forget_extents(&mut self, file: InodeId) {
+        self.unpack_file(file);
         if let Some(mut cached) = self.files.get_mut(&file) {
             cached.extents = None;
         }

@@ -9,6 +9,7 @@
 mod delegations;
 mod directory_cache;
 mod file_cache;
+mod packing;
 mod pending;
 mod queries;
 mod recalls;

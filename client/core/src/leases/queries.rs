@@ -100,7 +100,7 @@ impl Client {
         inner
             .ensure_lease(dir, DirectoryUse::Listing(after), self.deadline())
             .await;
-        let cache = &inner.leases.0.lock().cache;
+        let cache = &mut inner.leases.0.lock().cache;
         cache.list_page(boot_time(), dir, after, limit.max(1) as usize)
     }
 }
@@ -147,7 +147,7 @@ impl Inner {
         if inode.is_frozen() && inode.is_directory() {
             return None; // the cache of snapshots has them from the parent
         }
-        let dir = self.leases.0.lock().cache.covering_dir(inode)?;
+        let dir = self.find_covering_dir(inode)?;
         let serves_paths = self.config.accepts_long_leases && self.has_all_leases();
         let used = match inode == dir {
             true if serves_paths => DirectoryUse::Passage,
@@ -156,6 +156,13 @@ impl Inner {
         };
         self.ensure_lease(dir, used, deadline).await;
         self.leases.0.lock().cache.attributes(boot_time(), inode)
+    }
+
+    /// Returns the directory whose lease covers an inode or has covered it, also if it is packed.
+    fn find_covering_dir(&self, inode: InodeId) -> Option<InodeId> {
+        let cache = &mut self.leases.0.lock().cache;
+        cache.unpack_file(inode);
+        cache.covering_dir(inode)
     }
 
     /// The inode of a name, if a lease says so. Sends no request.
@@ -181,7 +188,7 @@ impl Inner {
         deadline: Deadline,
     ) -> Option<KnownContent> {
         self.places.is_none().then_some(())?; // a restricted client gets no extents
-        let dir = self.leases.0.lock().cache.covering_dir(file)?;
+        let dir = self.find_covering_dir(file)?;
         self.ensure_lease(dir, DirectoryUse::Open(file), deadline)
             .await;
         self.leases.0.lock().cache.content(boot_time(), file)

@@ -382,6 +382,9 @@ impl World {
         };
         self.after(ms, Event::Act(who));
         let (name, now, asked) = (self.draw_name(), self.now, self.stands_now(who));
+        if self.rng.random_ratio(1, 20) {
+            pack_all(&mut self.actors[who].known, now);
+        }
         let is_lazy = self.rng.random_ratio(1, 400);
         let (stands, truth) = (
             self.actors[who].known.name_state(now, DIR, &name),
@@ -393,6 +396,7 @@ impl World {
         }
         if let Some(file) = self.actors[who].last_file {
             let is_there = self.truth.values().any(|(inode, _)| *inode == file);
+            self.actors[who].known.unpack_file(file);
             let known = self.actors[who].known.attributes(now, file);
             assert!(is_there || known.is_none(), "client {who} about {file}");
         }
@@ -403,7 +407,7 @@ impl World {
             assert_eq!(told, self.attributes(), "client {who} at {now:?}");
         }
         let after = self.actors[who].cursor.take();
-        let cache = &self.actors[who].known;
+        let cache = &mut self.actors[who].known;
         if let Some(page) = cache.list_page(now, DIR, after.as_ref(), 2) {
             let mut rest = self.listing();
             rest.retain(|it| after.as_ref().is_none_or(|at| it.hash_in(DIR) > at.hash));
@@ -474,6 +478,11 @@ fn attributes(inode: InodeId, size: u64, changed: Time) -> Attributes {
         created: FileTime(0),
         generation: 0,
     }
+}
+
+fn pack_all(cache: &mut DirectoryCache, now: Duration) {
+    cache.pack_inodes(now, &cache.list_packable(now));
+    cache.shrink_tables();
 }
 
 const fn sent_at(asked: Duration, wanted: WantedLease) -> SentLeaseRequest {
@@ -581,4 +590,67 @@ fn lease_does_not_cache_files_that_the_client_changes_meanwhile() {
     known.begin_change(DIR, &[leased(second).name]);
     assert_eq!(cached(&known, now), [false; 4]);
     assert!(known.list_page(now, DIR, None, 9).is_none());
+}
+
+/// Answers the next request for a lease with these names, at the time `now`.
+fn grant_lease(cache: &mut DirectoryCache, now: Duration, wanted: WantedLease, names: LeasedNames) {
+    let lease = Lease {
+        id: 1,
+        ms: 100,
+        attributes: attributes(DIR, 8, Time(1)),
+        names,
+        inherits_from: None,
+    };
+    cache.record_answer(now, sent_at(now, wanted), Some(lease));
+}
+
+#[test]
+fn packed_directory_needs_only_a_renewal() {
+    let (mut cache, [first, later]) = (DirectoryCache::default(), [1, 60].map(Duration::from_secs));
+    let leased = Vec::from_iter((0..8).map(|number| {
+        let inode = InodeId::new(InodeKind::File, ShardId(0), number);
+        LeasedName {
+            name: Name::new(format!("sample-{number:09}.json")).unwrap(),
+            inode,
+            created: Time(1),
+            file: Some(leased_file(inode)),
+        }
+    }));
+    let wanted = cache.record_use(first, DIR, DirectoryUse::Listing(None), RANGES);
+    grant_lease(
+        &mut cache,
+        first,
+        wanted.unwrap(),
+        LeasedNames::All(leased.clone()),
+    );
+    pack_all(&mut cache, first);
+    assert_eq!(cache.unpacked_count(), 10, "a leased directory stays");
+    pack_all(&mut cache, later);
+    assert_eq!(cache.unpacked_count(), 0);
+    assert!(cache.packed_bytes() < 800, "{}", cache.packed_bytes());
+
+    // This client changes a file while it is packed.
+    cache.begin_file(leased[7].inode);
+    cache.end_file(leased[7].inode, None);
+    let wanted = cache.record_use(later, DIR, DirectoryUse::Lookup(&leased[0].name), RANGES);
+    assert!(wanted.unwrap().is_renewal());
+    grant_lease(&mut cache, later, wanted.unwrap(), LeasedNames::AsKnown);
+    for LeasedName { name, inode, .. } in &leased[..7] {
+        assert!((cache.record_use(later, DIR, DirectoryUse::Lookup(name), RANGES)).is_none());
+        let content = cache.content(later, *inode).unwrap();
+        assert_eq!(content.attributes, leased_file(*inode).attributes);
+    }
+    cache.unpack_file(leased[7].inode);
+    assert_eq!(cache.attributes(later, leased[7].inode), None);
+}
+
+#[test]
+fn changes_without_a_lease_leave_no_names() {
+    let mut cache = DirectoryCache::default();
+    for number in 0..100 {
+        let name = Name::new(number.to_string()).unwrap();
+        let begun = cache.begin_change(DIR, std::slice::from_ref(&name));
+        cache.end_change(DIR, begun, &[(name, NameState::Free)], Some(Time(1)));
+    }
+    assert_eq!(cache.unpacked_count(), 1);
 }

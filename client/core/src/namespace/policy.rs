@@ -55,6 +55,12 @@ impl PolicyCache {
         cache_value(&self.own, dir, own.taken, own);
     }
 
+    /// Frees the memory of the policies that are too old to be used.
+    pub(crate) fn drop_expired(&self) {
+        drop_expired(&mut self.own.lock());
+        drop_expired(&mut self.effective.lock());
+    }
+
     /// The parent that a directory has had within the last second.
     pub(super) fn recent_parent(&self, dir: InodeId) -> Option<InodeId> {
         Some(get_fresh(&self.own, dir)?.parent)
@@ -241,6 +247,11 @@ fn get_fresh<T: Clone>(cache: &Mutex<HashMap<InodeId, CachedValue<T>>>, dir: Ino
     (known.taken.elapsed() < POLICY_LIFETIME).then(|| known.value.clone())
 }
 
+fn drop_expired<T>(cache: &mut HashMap<InodeId, CachedValue<T>>) {
+    cache.retain(|_, known| known.taken.elapsed() < POLICY_LIFETIME);
+    cache.shrink_to_fit();
+}
+
 fn cache_value<T>(
     cache: &Mutex<HashMap<InodeId, CachedValue<T>>>,
     dir: InodeId,
@@ -249,7 +260,7 @@ fn cache_value<T>(
 ) {
     let mut cache = cache.lock();
     if cache.len() >= CACHE_MAX {
-        cache.retain(|_, known| known.taken.elapsed() < POLICY_LIFETIME);
+        drop_expired(&mut cache);
     }
     if cache.len() < CACHE_MAX {
         cache.insert(dir, CachedValue { value, taken });

@@ -8,11 +8,13 @@ use eggs_proto::shard::{
 };
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
 use eggs_proto::{Attributes, InodeId, Name, ShardId};
+use futures::stream::BoxStream;
 
 use super::record::{group_by_shard, run_all};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::raw::shard::unexpected_reply;
+use crate::tree::join_pages;
 
 impl Client {
     /// Describes frozen inodes of any shards, in the order given.
@@ -76,6 +78,24 @@ impl Client {
         check_complete(dir, entries.len()).map(|()| entries)
     }
 
+    /// Streams the entries of [`Client::list_frozen`]. The stream ends after an error.
+    pub fn stream_frozen(
+        &self,
+        dir: Attributes,
+    ) -> BoxStream<'_, Result<(Name, FrozenInode), ClientError>> {
+        join_pages(move |after: Option<(Vec<u8>, usize)>| async move {
+            let (from, before) = after.unwrap_or_default();
+            let page = self.list_selection(dir.inode, FrozenSelection::All, from, 1);
+            let FrozenPage { entries, next } = page.await?;
+            let listed = before + entries.len();
+            if next.is_none() {
+                check_complete(&dir, listed)?;
+            }
+            let next = next.map(|from| (from, listed));
+            Ok((next, with_details(dir.inode, entries)?))
+        })
+    }
+
     /// Lists a frozen directory without the entries that it shares with another copy.
     pub(super) async fn list_unless(
         &self,
@@ -84,15 +104,8 @@ impl Client {
     ) -> Result<Vec<(Name, FrozenInode)>, ClientError> {
         let other = other.filter(|other| other.shard() == dir.shard());
         let selection = other.map_or(FrozenSelection::All, FrozenSelection::UnlessIn);
-        let with_details = |entry: FrozenEntry| match entry.details {
-            EntryDetails::Whole(details) => Ok((entry.name, *details)),
-            EntryDetails::Elsewhere | EntryDetails::Hashed { .. } => {
-                Err(unexpected_reply(dir.shard()))
-            }
-        };
         let listed = self.list_selection(dir, selection, Vec::new(), usize::MAX);
-        let entries = listed.await?.entries;
-        entries.into_iter().map(with_details).collect()
+        with_details(dir, listed.await?.entries)
     }
 
     /// Lists a frozen directory from a position on, until it has `count` entries or more. Fetches
@@ -128,6 +141,17 @@ impl Client {
         }
         Ok(FrozenPage { entries, next })
     }
+}
+
+fn with_details(
+    dir: InodeId,
+    entries: Vec<FrozenEntry>,
+) -> Result<Vec<(Name, FrozenInode)>, ClientError> {
+    let describe = |entry: FrozenEntry| match entry.details {
+        EntryDetails::Whole(details) => Ok((entry.name, *details)),
+        EntryDetails::Elsewhere | EntryDetails::Hashed { .. } => Err(unexpected_reply(dir.shard())),
+    };
+    entries.into_iter().map(describe).collect()
 }
 
 /// Refuses a listing that has more or fewer entries than its directory had.

@@ -1,14 +1,16 @@
 //! The digest of a tree on a local file system.
 
+use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
 use std::io;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use eggs_collections::{MergeSort, MergedRuns};
 use eggs_proto::snapshot::MerkleDigest;
 use rustix::fs::{Mode, OFlags};
 use tokio::task::spawn_blocking;
@@ -16,16 +18,26 @@ use tokio::task::spawn_blocking;
 use super::{
     CHUNK_BYTES, ContentHasher, DigestDetail, DirectoryHasher, SnapshotProgress, hash_bytes,
 };
-use crate::fold_tree;
-use crate::tree::{PathContext as _, PathError};
+use crate::tree::{PathContext as _, PathError, TREE_SCRATCH, fold_in_batches};
+
+/// Most entries of one directory that are hashed together, and in the memory of its sort.
+const BATCH_ENTRIES: usize = if cfg!(test) { 2 } else { 4096 };
 
 struct LocalEntry {
     path: PathBuf,
     metadata: Metadata,
 }
 
+/// A directory whose entries are hashed in batches.
+struct OpenDirectory {
+    hasher: DirectoryHasher,
+    /// The names that no batch has had yet. That of a directory ends with `/`.
+    rest: MergedRuns<Vec<u8>, ()>,
+}
+
 /// Computes the digest of a local directory or file, as a snapshot of it would have it. Follows no
-/// symlink except `path` itself. Listing directories blocks the calling thread.
+/// symlink except `path` itself. Listing directories blocks the calling thread. The names of a
+/// large directory are sorted in `$TMPDIR`.
 ///
 /// # Errors
 /// The first entry that cannot be read.
@@ -39,25 +51,35 @@ pub async fn digest_local(
         false => path.canonicalize().with_path("read", path)?,
     };
     let enter = |entry: LocalEntry| async {
-        let below = entry.metadata.is_dir().then(|| entry.list_sorted());
-        Ok((entry, below.transpose()?.unwrap_or_default()))
+        let mut open = entry
+            .metadata
+            .is_dir()
+            .then(|| entry.open_directory())
+            .transpose()?;
+        let below = open.as_mut().map(|open| entry.read_batch(open));
+        let below = below.transpose()?.unwrap_or_default();
+        Ok(((entry, open), below))
     };
-    let leave = |entry: LocalEntry, below: Vec<(LocalEntry, MerkleDigest)>| async {
-        if entry.metadata.is_dir() {
-            let mut hasher = DirectoryHasher::new();
+    let leave = |(entry, open): (LocalEntry, Option<Box<OpenDirectory>>),
+                 below: Vec<(LocalEntry, MerkleDigest)>| async {
+        if let Some(mut open) = open {
             for (child, digest) in below {
-                hasher.add_entry(child.name(), child.metadata.mode(), digest);
+                (open.hasher).add_entry(child.name(), child.metadata.mode(), digest);
             }
-            return Ok((entry, hasher.finish()));
+            let next = entry.read_batch(&mut open)?;
+            return Ok(match next.is_empty() {
+                true => ControlFlow::Break((entry, open.hasher.finish())),
+                false => ControlFlow::Continue(((entry, Some(open)), next)),
+            });
         }
         let (path, shared) = (entry.path.clone(), progress.clone());
         let hashing = spawn_blocking(move || entry.hash_leaf(&shared).map(|it| (entry, it)));
         let hashed = hashing.await.unwrap_or_else(|lost| Err(lost.into()));
         progress.hashed_files.fetch_add(1, Ordering::Relaxed);
-        hashed.with_path("read", path)
+        hashed.map(ControlFlow::Break).with_path("read", path)
     };
     let top = LocalEntry { path, metadata };
-    Ok(fold_tree(top, enter, leave).await?.1)
+    Ok(fold_in_batches(top, enter, leave).await?.1)
 }
 
 impl LocalEntry {
@@ -66,19 +88,38 @@ impl LocalEntry {
     }
 
     /// Lists this directory in the order of the digest.
-    fn list_sorted(&self) -> Result<Vec<Self>, PathError> {
-        let mut entries = Vec::new();
+    fn open_directory(&self) -> Result<Box<OpenDirectory>, PathError> {
+        let mut sort = MergeSort::new(TREE_SCRATCH, BATCH_ENTRIES);
         for entry in fs::read_dir(&self.path).with_path("list", &self.path)? {
             let entry = entry.with_path("list", &self.path)?;
-            let path = entry.path();
-            let metadata = entry.metadata().with_path("read", &path)?;
-            entries.push(Self { path, metadata });
+            let mut key = entry.file_name().into_encoded_bytes();
+            if entry.file_type().with_path("read", entry.path())?.is_dir() {
+                key.push(b'/');
+            }
+            sort.push(key, ()).with_path("sort", &self.path)?;
         }
-        entries.sort_by_cached_key(|entry| {
-            let suffix: &[u8] = if entry.metadata.is_dir() { b"/" } else { b"" };
-            [entry.name(), suffix].concat()
-        });
-        Ok(entries)
+        Ok(Box::new(OpenDirectory {
+            hasher: DirectoryHasher::new(),
+            rest: sort.finish_in_one_run().with_path("sort", &self.path)?,
+        }))
+    }
+
+    fn read_batch(&self, open: &mut OpenDirectory) -> Result<Vec<Self>, PathError> {
+        let describe = |record: io::Result<(Vec<u8>, ())>| {
+            let (key, ()) = record.with_path("sort", &self.path)?;
+            let dir_name = key.strip_suffix(b"/");
+            let path = self.path.join(OsStr::from_bytes(dir_name.unwrap_or(&key)));
+            let metadata = path.symlink_metadata().with_path("read", &path)?;
+            if metadata.is_dir() != dir_name.is_some() {
+                return Err(replaced_meanwhile()).with_path("read", path);
+            }
+            Ok(Self { path, metadata })
+        };
+        open.rest
+            .by_ref()
+            .take(BATCH_ENTRIES)
+            .map(describe)
+            .collect()
     }
 
     fn hash_leaf(&self, progress: &SnapshotProgress) -> io::Result<MerkleDigest> {
@@ -93,9 +134,7 @@ impl LocalEntry {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = File::from(rustix::fs::open(&self.path, flags, Mode::empty())?);
         if !file.metadata()?.is_file() {
-            return Err(io::Error::other(
-                "another program has replaced it; try again",
-            ));
+            return Err(replaced_meanwhile());
         }
         let size = file.metadata()?.len();
         let mut buffer = vec![0; size.min(CHUNK_BYTES) as usize];
@@ -110,6 +149,10 @@ impl LocalEntry {
         }
         Ok(hasher.finish().0)
     }
+}
+
+fn replaced_meanwhile() -> io::Error {
+    io::Error::other("another program has replaced it; try again")
 }
 
 /// Returns the first position in a range of a local file that may not be in a hole.
@@ -147,6 +190,10 @@ mod tests {
         let digest = async |name| digest_local(&top.path().join(name), &Arc::default()).await;
         assert_eq!(digest("").await.unwrap(), outer.finish());
         assert_eq!(digest("a.txt").await.unwrap(), hash_bytes(b"text"));
+        let (path, metadata) = (top.path().to_owned(), top.path().metadata().unwrap());
+        let dir = LocalEntry { path, metadata };
+        let batch = dir.read_batch(&mut dir.open_directory().unwrap()).unwrap();
+        assert_eq!(batch.len(), BATCH_ENTRIES);
         let missing = digest("missing").await.unwrap_err().to_string();
         assert!(missing.contains("missing: No such file"), "{missing}");
     }

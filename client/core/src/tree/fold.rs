@@ -52,7 +52,10 @@ where
 
 /// Like [`fold_tree`], but `leave` may continue with a new state and further children. So the
 /// children of a node need not fit into memory together.
-pub(crate) async fn fold_in_batches<N, S, R, E, Entering, Leaving>(
+///
+/// # Errors
+/// The first error of either function.
+pub async fn fold_in_batches<N, S, R, E, Entering, Leaving>(
     top: N,
     enter: impl Fn(N) -> Entering,
     leave: impl Fn(S, Vec<R>) -> Leaving,

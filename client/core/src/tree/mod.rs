@@ -6,6 +6,7 @@
 mod error;
 mod fold;
 mod remove;
+mod scratch;
 mod streams;
 mod undelete;
 mod undelete_path;
@@ -13,9 +14,10 @@ mod undelete_plan;
 mod walk;
 
 pub use error::{OptionalResult, PathCause, PathContext, PathError};
-pub(crate) use fold::fold_in_batches;
-pub use fold::fold_tree;
+pub use fold::{fold_in_batches, fold_tree};
 pub use remove::{EntryPath, RemovalCounts};
+pub use scratch::TREE_SCRATCH;
+pub(crate) use streams::join_pages;
 pub use undelete::{RunMode, TreeOptions, Undeleted, push_if_newest};
 pub(crate) use walk::WalkPosition;
 pub use walk::{TreeEntry, TreeWalk};

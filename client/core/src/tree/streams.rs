@@ -50,7 +50,7 @@ impl Client {
 }
 
 /// `fetch` takes a cursor. It returns the cursor of the next page, if any, and the items.
-fn join_pages<'a, C: Send + 'a, T: Send + 'a, F>(
+pub(crate) fn join_pages<'a, C: Send + 'a, T: Send + 'a, F>(
     fetch: impl Fn(Option<C>) -> F + Copy + Send + 'a,
 ) -> ItemStream<'a, T>
 where

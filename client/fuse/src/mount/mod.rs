@@ -3,6 +3,7 @@
 pub mod cache_metrics;
 mod descriptor_store;
 pub(crate) mod earlier_mount;
+mod packing;
 mod point;
 mod replay;
 mod request_limit;
@@ -143,6 +144,7 @@ impl Mount {
         offer: KernelOffer,
         unanswered: UnansweredRequests,
     ) -> io::Result<Self> {
+        tokio::spawn(packing::pack_periodically(Arc::downgrade(&fs)));
         let tasks = TaskTracker::new();
         let adapter = FuseAdapter::new(fs.clone(), Handle::current(), tasks.clone());
         let config = mount_config(&fs, plan);

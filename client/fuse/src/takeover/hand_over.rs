@@ -54,7 +54,7 @@ impl Takeover {
             std::mem::forget(file); // no task may change it, or abort its transient file
         }
         let state = MountState {
-            names: std::mem::take(&mut self.mount.names.lock()),
+            names: self.mount.names.lock().take_unpacked(),
             places: self.mount.client.file_places(),
             files,
             waiters: self.pause.waiters.lock().clone(),

@@ -1,20 +1,23 @@
 //! Nodes in a cluster.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use eggs_client::snapshot::{DigestDetail, FrozenInode, full_mode};
+use eggs_client::snapshot::{DigestDetail, FrozenInode, MerkleDigest, full_mode};
 use eggs_client::{Client, ClientError, EntryName, OptionalResult as _};
 use eggs_proto::shard::{
     Dentry, DirectoryDifferences, EntryTarget, FilePlace, InodeImage, NameDifference, ShardQuery,
 };
 use eggs_proto::{Attributes, InodeId, Name, Xattr};
+use futures::stream::LocalBoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use serde::{Deserialize, Serialize};
 
-use crate::{DirectoryListing, FileLinks, NodeFacts, NodePlace, NodeRef, TreeNode};
+use crate::{FileLinks, NodeFacts, NodePlace, NodeRef, TreeNode};
 
 /// For the inodes of one directory that its listing does not describe.
 const INODES_IN_FLIGHT: usize = 32;
+
+type EntryStream<'a, T> = LocalBoxStream<'a, Result<(Name, T), ClientError>>;
 
 pub struct ClusterPlace {
     client: Client,
@@ -22,6 +25,29 @@ pub struct ClusterPlace {
     /// The inode that a frozen one is a copy of, if the listing has told.
     pub(crate) original: Option<InodeId>,
     entry: Option<EntryName>,
+}
+
+/// A node of a cluster while it waits in the sort of its directory.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ClusterEntry {
+    attributes: Attributes,
+    xattrs: Vec<Xattr>,
+    original: Option<InodeId>,
+    digest: Option<MerkleDigest>,
+    detail: DigestDetail,
+}
+
+impl ClusterEntry {
+    pub(crate) fn of_node(node: &TreeNode) -> Option<Box<Self>> {
+        let place = node.in_cluster()?;
+        Some(Box::new(Self {
+            attributes: place.attributes,
+            xattrs: node.facts.xattrs.clone(),
+            original: place.original,
+            digest: node.digest,
+            detail: node.detail,
+        }))
+    }
 }
 
 impl TreeNode {
@@ -146,6 +172,20 @@ impl ClusterPlace {
         frozen_node(&self.client, frozen, self.entry_if_restricted(name))
     }
 
+    pub(crate) fn to_child(&self, name: &Name, listed: ClusterEntry) -> NodeRef {
+        let mut place = Self::new(
+            &self.client,
+            listed.attributes,
+            self.entry_if_restricted(name),
+        );
+        place.original = listed.original;
+        Rc::new(TreeNode {
+            digest: listed.digest,
+            detail: listed.detail,
+            ..place.into_node(listed.xattrs)
+        })
+    }
+
     async fn describe_child(
         &self,
         name: &Name,
@@ -188,10 +228,11 @@ impl ClusterPlace {
         }
     }
 
-    pub(crate) async fn list_entries(&self) -> Result<DirectoryListing, ClientError> {
+    /// Lists a directory page by page, in no particular order.
+    pub(crate) fn stream_entries(&self) -> EntryStream<'_, NodeRef> {
         let (client, dir) = (&self.client, self.attributes.inode);
         let entries = if !sees_images(client) || dir.catalog_owner().is_some() {
-            let described = client.stream_entries(dir).map_ok(|entry| async move {
+            let described = client.stream_entries(dir).map_ok(move |entry| async move {
                 let node = self
                     .describe_child(&entry.name, entry.dentry.inode, entry.dentry.attributes)
                     .await?;
@@ -199,52 +240,54 @@ impl ClusterPlace {
             });
             described
                 .try_buffer_unordered(INODES_IN_FLIGHT)
-                .try_collect()
-                .await?
+                .boxed_local()
         } else if dir.is_frozen() {
-            let entries = client.list_frozen(&self.attributes).await?.into_iter();
-            return Ok(entries
-                .map(|(name, it)| (name.clone(), self.frozen_child(&name, it)))
-                .collect());
+            let describe = |(name, it): (Name, _)| (name.clone(), self.frozen_child(&name, it));
+            return client
+                .stream_frozen(self.attributes)
+                .map_ok(describe)
+                .boxed_local();
         } else {
-            self.list_images(None).await?
+            self.stream_images(None)
         };
-        Ok(entries
-            .into_iter()
-            .filter_map(|(name, node)| Some((name, node?)))
-            .collect())
+        let existing = entries.try_filter_map(async |(name, node)| Ok(node.map(|it| (name, it))));
+        existing.boxed_local()
     }
 
     /// Lists a live directory, or what may differ from its frozen copy. A removed name has `None`.
-    pub(crate) async fn list_images(
+    pub(crate) fn stream_images(
         &self,
         unless: Option<InodeId>,
-    ) -> Result<BTreeMap<Name, Option<NodeRef>>, ClientError> {
-        let (dir, mut after, mut all) = (self.attributes.inode, None, BTreeMap::new());
-        let describe = async |NameDifference { name, target, .. }| {
-            let node = match target {
-                EntryTarget::Gone => None,
-                EntryTarget::Inode(inode) => self.describe_child(&name, inode, None).await?,
-                EntryTarget::File(image) => {
-                    let InodeImage { attributes, xattrs } = *image;
-                    let place =
-                        Self::new(&self.client, attributes, self.entry_if_restricted(&name));
-                    Some(place.into_node(xattrs).into())
-                }
+    ) -> EntryStream<'_, Option<NodeRef>> {
+        let dir = self.attributes.inode;
+        let pages = stream::try_unfold(Some(None), move |next| async move {
+            let Some(after) = next else {
+                return Ok::<_, ClientError>(None);
             };
-            Ok::<_, ClientError>((name, node))
-        };
-        loop {
             let query = ShardQuery::ListImages { dir, unless, after };
             let page: DirectoryDifferences = self.client.shard_query(dir.shard(), query).await?;
-            let nodes = stream::iter(page.entries)
-                .map(&describe)
-                .buffer_unordered(INODES_IN_FLIGHT);
-            all.extend(nodes.try_collect::<Vec<_>>().await?);
-            after = page.next;
-            if after.is_none() {
-                return Ok(all);
+            let nodes = stream::iter(page.entries).map(move |it| self.describe_difference(it));
+            Ok(Some((
+                nodes.buffer_unordered(INODES_IN_FLIGHT),
+                page.next.map(Some),
+            )))
+        });
+        pages.try_flatten().boxed_local()
+    }
+
+    async fn describe_difference(
+        &self,
+        NameDifference { name, target, .. }: NameDifference,
+    ) -> Result<(Name, Option<NodeRef>), ClientError> {
+        let node = match target {
+            EntryTarget::Gone => None,
+            EntryTarget::Inode(inode) => self.describe_child(&name, inode, None).await?,
+            EntryTarget::File(image) => {
+                let InodeImage { attributes, xattrs } = *image;
+                let place = Self::new(&self.client, attributes, self.entry_if_restricted(&name));
+                Some(place.into_node(xattrs).into())
             }
-        }
+        };
+        Ok((name, node))
     }
 }

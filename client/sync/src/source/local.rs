@@ -184,17 +184,25 @@ impl LocalPlace {
 
     pub(crate) async fn list_entries(&self) -> Result<DirectoryListing, SyncCause> {
         let dir = self.pin_inode()?;
+        let names = run_blocking(move || {
+            let entries = fs::read_dir(descriptor_path(&dir))?;
+            entries.map(|entry| to_name(&entry?.file_name())).collect()
+        });
+        self.describe_names(names.await?).await
+    }
+
+    /// Leaves out the names that this directory does not have.
+    pub(crate) async fn describe_names(
+        &self,
+        names: Vec<Name>,
+    ) -> Result<DirectoryListing, SyncCause> {
+        let dir = self.pin_inode()?;
         let entries = run_blocking(move || {
-            let describe = |entry: io::Result<fs::DirEntry>| {
-                let name = entry?.file_name();
-                Ok((
-                    to_name(&name)?,
-                    pin_entry(&dir, &name).and_then(|it| read_facts(&it)),
-                ))
+            let describe = |name: Name| {
+                let read = pin_entry(&dir, name.as_bytes()).and_then(|it| read_facts(&it));
+                (name, read)
             };
-            fs::read_dir(descriptor_path(&dir))?
-                .map(describe)
-                .collect::<Result<Vec<_>, _>>()
+            Ok(Vec::from_iter(names.into_iter().map(describe)))
         });
         let entries = entries.await?.into_iter();
         Ok(entries

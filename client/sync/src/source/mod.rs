@@ -4,6 +4,7 @@ mod cluster;
 mod content;
 mod local;
 
+pub(crate) use cluster::ClusterEntry;
 pub use cluster::ClusterPlace;
 pub(crate) use content::compare_content;
 pub use content::{ContentChunk, ContentReader, has_same_content};

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use eggs_proto::shard::HashRange;
 use eggs_proto::{LEASED_NAMES_MAX, NameHash};
+use serde::{Deserialize, Serialize};
 
 /// A page has about so many names at most. The first lease of a small directory brings its names.
 pub(super) const PAGE_NAMES_MAX: u32 = if cfg!(test) { 3 } else { 256 };
@@ -37,7 +38,7 @@ pub(super) enum Miss {
     Listing(NameHash),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct WantedNames {
     pub(crate) hashes: HashRange,
     pub(crate) with_extents: bool,
@@ -52,7 +53,7 @@ pub(crate) enum NamesOffer {
 }
 
 /// The misses of a directory since its names have last changed.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct NameDemand {
     lookups: u64,
     opens: u64,

@@ -3,13 +3,15 @@
 //! **Invariant:** within the ranges that leases have told, a name without an entry is free.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 
+use eggs_collections::PackedList;
 use eggs_proto::shard::{DirectoryCursor, HashRange};
 use eggs_proto::{InodeId, Name, NameHash, Time};
 use rangemap::RangeInclusiveSet;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum NameState {
     /// An inode, since this timestamp of the shard.
     Inode(InodeId, Time),
@@ -18,7 +20,7 @@ pub(crate) enum NameState {
     Unknown,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct CachedName {
     pub(super) stands: NameState,
     /// Logical time of the last change of this name by this client; 0 if there was none.
@@ -44,6 +46,24 @@ pub(super) type NameKey = (NameHash, Name);
 pub(super) struct KnownNames {
     entries: BTreeMap<NameKey, CachedName>,
     told: RangeInclusiveSet<u64>,
+}
+
+/// The names in the form in which an idle directory is packed.
+impl Serialize for KnownNames {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let entries = self.entries.iter().map(|(key, entry)| (entry, key));
+        (Vec::from_iter(self.told.iter()), PackedList::pack(entries)).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for KnownNames {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let (told, entries) = <(Vec<RangeInclusive<u64>>, PackedList)>::deserialize(deserializer)?;
+        Ok(Self {
+            entries: entries.unpack().map(|(entry, key)| (key, entry)).collect(),
+            told: told.into_iter().collect(),
+        })
+    }
 }
 
 impl KnownNames {

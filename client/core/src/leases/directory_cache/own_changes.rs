@@ -84,6 +84,7 @@ impl CachedDirectory {
 impl DirectoryCache {
     /// What the cache has of a file that this client is about to change.
     pub(crate) fn covered_file(&mut self, file: InodeId) -> Option<CoveredFile> {
+        self.unpack_file(file);
         let cached = self.files.get(file)?;
         Some(CoveredFile {
             attributes: cached.attributes,
@@ -136,7 +137,7 @@ impl DirectoryCache {
     /// This client has made a directory, so its first use asks for a lease.
     pub(crate) fn note_own_directory(&mut self, now: Duration, dir: InodeId) {
         self.make_room(now, dir);
-        self.directories.entry(dir).or_default().is_own = true;
+        self.provide_directory(dir).is_own = true;
     }
 
     /// This client has queued a new directory below a delegated one.
@@ -159,7 +160,7 @@ impl DirectoryCache {
 
     /// Begins or extends the delegation of a directory, or ends it with `None`.
     pub(crate) fn set_delegation(&mut self, now: Duration, dir: InodeId, until: Option<Duration>) {
-        let directory = self.directories.entry(dir).or_default();
+        let directory = self.provide_directory(dir);
         directory.delegated_until = until.unwrap_or_default();
         directory.is_held &= until.is_some();
         directory.try_hold(now);
@@ -168,6 +169,7 @@ impl DirectoryCache {
     /// Registers a change of this client to some names. [`DirectoryCache::end_change`] must follow.
     pub(crate) fn begin_change(&mut self, dir: InodeId, names: &[Name]) -> QueryStamp {
         let query_stamp = self.query_stamp();
+        self.unpack_directory(dir);
         let directory = self.directories.entry(dir).or_default();
         directory.changes += 1;
         directory.catalog.clear();
@@ -235,6 +237,10 @@ impl DirectoryCache {
             };
         }
         directory.apply_effect(effect, size, is_alone);
+        // A copy adds millions of names without ever taking a lease.
+        if directory.awaits_first_lease() {
+            self.names -= std::mem::take(&mut directory.names).weight();
+        }
     }
 
     /// Returns the directory that disappears when this name is removed or replaced.
@@ -252,6 +258,7 @@ impl DirectoryCache {
     }
 
     pub(crate) fn forget_dir(&mut self, dir: InodeId) {
+        self.unpack_directory(dir);
         if let Some(gone) = self.directories.remove(&dir) {
             self.names -= gone.names.weight();
         }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use eggs_proto::InodeId;
 use eggs_proto::shard::{Lease, LeasedName};
+use serde::{Deserialize, Serialize};
 
 use super::requests::REFUSED;
 use super::{CachedDirectory, NameState};
@@ -26,7 +27,7 @@ pub(crate) enum PathLease {
     Recallable,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct PathDemand {
     uses_to_skip: u32,
     pause: Duration,

@@ -77,6 +77,7 @@ impl DirectoryCache {
         offer: NamesOffer,
     ) -> Option<WantedLease> {
         self.make_room(now, dir);
+        self.unpack_for_use(dir, used);
         let directory = self.directories.entry(dir).or_default();
         if directory.is_answered_by_delegation(now, dir, used) {
             return None;
