@@ -1,16 +1,22 @@
 //! The collector and snapshots, on a cluster in memory.
 
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
 use eggs_client::snapshot::{CaptureTarget, SnapshotProgress, record_tree};
+use eggs_machine::MemoryStore;
 use eggs_proto::block::DamagedBlock;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    BeginSnapshot, CaptureQuery, CaptureReply, ScheduleSnapshots, ShardChange, ShardQuery,
-    ShardReply, SnapshotUpdate, UpdateSnapshot,
+    BeginSnapshot, CaptureQuery, CaptureReply, EntryTarget, RecordEntries, RecordedEntry,
+    ScheduleSnapshots, SetAttributes, ShardChange, ShardQuery, ShardReply, SnapshotUpdate,
+    UpdateSnapshot,
 };
 use eggs_proto::snapshot::{
     RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotOrigin, SnapshotRange, SnapshotSchedule,
 };
-use eggs_proto::{InodeId, Refusal, ShardId};
+use eggs_proto::tree::TreeSums;
+use eggs_proto::{AttributeChange, InodeId, Refusal, ShardId};
 use futures::FutureExt as _;
 
 use crate::pass::{PassMemory, run_pass};
@@ -18,15 +24,35 @@ use crate::stats::PassStats;
 use crate::testing::{ROOT, TestCluster, name};
 use crate::{repair, reported};
 
-impl CaptureTarget for TestCluster {
+/// The cut of a snapshot, with the numbers of its reads and of its changes.
+struct CountedCut<'a> {
+    cluster: &'a TestCluster,
+    pinned: BTreeMap<ShardId, MemoryStore>,
+    requests: [Cell<u64>; 2],
+}
+
+/// An unfinished snapshot.
+struct RecordedTree {
+    id: SnapshotId,
+    sums: TreeSums,
+    /// The rows that it has read, its reads, and its changes.
+    costs: [u64; 3],
+}
+
+impl CaptureTarget for CountedCut<'_> {
     type Error = Refusal;
+
+    fn tracking_shards(&self) -> Vec<ShardId> {
+        self.pinned.keys().copied().collect()
+    }
 
     async fn read_pinned(
         &self,
         shard: ShardId,
         query: CaptureQuery,
     ) -> Result<CaptureReply, Refusal> {
-        self.capture(shard, &query)
+        self.requests[0].update(|count| count + 1);
+        self.cluster.capture(shard, &self.pinned[&shard], &query)
     }
 
     async fn apply_change(
@@ -34,21 +60,36 @@ impl CaptureTarget for TestCluster {
         shard: ShardId,
         change: ShardChange,
     ) -> Result<ShardReply, Refusal> {
-        self.apply(shard, PeerRole::Client, change)
+        self.requests[1].update(|count| count + 1);
+        self.cluster.apply(shard, PeerRole::Client, change)
     }
 }
 
 /// Records a snapshot, and leaves it unfinished.
 fn record(cluster: &TestCluster, tree: InodeId, text: &str) -> SnapshotId {
-    let (name, origin) = (name(text), SnapshotOrigin::Request);
-    let begun = cluster.must(tree.shard(), BeginSnapshot::new(tree, name, origin));
+    record_as(cluster, tree, text, PeerRole::Server).id
+}
+
+fn record_as(cluster: &TestCluster, tree: InodeId, text: &str, caller: PeerRole) -> RecordedTree {
+    let begin = BeginSnapshot::new(tree, name(text), SnapshotOrigin::Request);
+    let begun = cluster.apply(tree.shard(), caller, begin.into()).unwrap();
     let id = Box::<SnapshotInfo>::try_from(begun).unwrap().id;
-    let progress = SnapshotProgress::default();
+    let (progress, rows) = (SnapshotProgress::default(), cluster.rows.get());
+    let cut = CountedCut {
+        cluster,
+        pinned: cluster.pin_shards(),
+        requests: Default::default(),
+    };
     // This may run within a pass, so it cannot start a runtime. No request ever waits.
-    let mut walk = Box::pin(record_tree(cluster, id, &progress));
+    let mut walk = Box::pin(record_tree(&cut, id, &progress));
     let mut polls = std::iter::repeat_with(|| walk.as_mut().now_or_never());
-    polls.find_map(|ready| ready).unwrap().unwrap();
-    id
+    let sums = polls.find_map(|ready| ready).unwrap().unwrap();
+    let costs = [
+        cluster.rows.get() - rows,
+        cut.requests[0].get(),
+        cut.requests[1].get(),
+    ];
+    RecordedTree { id, sums, costs }
 }
 
 fn update(cluster: &TestCluster, snapshot: SnapshotId, update: SnapshotUpdate) {
@@ -56,8 +97,8 @@ fn update(cluster: &TestCluster, snapshot: SnapshotId, update: SnapshotUpdate) {
 }
 
 fn take(cluster: &TestCluster, tree: InodeId, text: &str) -> SnapshotId {
-    let id = record(cluster, tree, text);
-    update(cluster, id, SnapshotUpdate::Publish(Default::default()));
+    let RecordedTree { id, sums, .. } = record_as(cluster, tree, text, PeerRole::Server);
+    update(cluster, id, SnapshotUpdate::Publish(sums));
     id
 }
 
@@ -220,4 +261,82 @@ fn held_content_is_repaired_after_a_report_and_after_the_loss_of_a_disk() {
     assert_eq!(run(pass).blocks, 1);
     let after = cluster.blocks(frozen);
     assert!(after[0].block != before[0].block && after[1].block != before[1].block);
+}
+
+/// Has `width` directories with one file each, beside one with ten times as many files.
+fn fill_tree(cluster: &TestCluster, width: u64) -> [InodeId; 3] {
+    let top = cluster.mkdir(ROOT, "top", 1);
+    let (large, deep) = (
+        cluster.mkdir(top, "large", 2),
+        cluster.mkdir(top, "deep", 3),
+    );
+    for number in 0..width {
+        cluster.create(
+            cluster.mkdir(top, &format!("d{number}"), number as u8 % 8),
+            "f",
+        );
+    }
+    (0..10 * width).for_each(|number| _ = cluster.create(large, &format!("f{number}")));
+    [top, large, cluster.mkdir(deep, "deeper", 4)]
+}
+
+#[test]
+fn later_snapshot_costs_what_has_changed() {
+    let [small, large] = [20, 200].map(|width| {
+        let cluster = TestCluster::new();
+        let [top, large, deeper] = fill_tree(&cluster, width);
+        take(&cluster, top, "first");
+        let measure = |name: &str, [files, directories]: [u64; 2]| {
+            let RecordedTree { id, sums, costs } = record_as(&cluster, top, name, PeerRole::Server);
+            update(&cluster, id, SnapshotUpdate::Publish(sums));
+            assert_eq!(
+                [sums.files, sums.directories],
+                [files, directories],
+                "{name}"
+            );
+            costs
+        };
+        let unchanged = measure("unchanged", [11 * width, width + 3]);
+        cluster.create(deeper, "new");
+        cluster.unlink(large, "f0");
+        cluster.begin_move(large, deeper, "f1");
+        cluster.end_transaction();
+        let (inode, mode) = (cluster.lookup(large, "f2").unwrap(), Some(0o600));
+        let change = AttributeChange {
+            mode,
+            ..AttributeChange::default()
+        };
+        cluster.must(inode.shard(), SetAttributes { inode, change });
+        cluster.unlink(cluster.lookup(top, "d0").unwrap(), "f");
+        cluster.rmdir(top, "d0");
+        let changed = measure("changed", [11 * width - 1, width + 2]);
+        let again = measure("again", [11 * width - 1, width + 2]);
+        assert_eq!((&again[1..], cluster.violations()), (&unchanged[1..], 0));
+        [unchanged, changed].concat()
+    });
+    let is_alike = small
+        .iter()
+        .zip(&large)
+        .all(|(small, large)| 5 * large <= 6 * small);
+    assert!(is_alike, "{small:?} and {large:?}");
+}
+
+#[test]
+fn snapshot_of_an_operator_has_what_that_of_a_client_has_left_out() {
+    let cluster = TestCluster::new();
+    cluster.create(ROOT, "f");
+    let RecordedTree {
+        id: snapshot, sums, ..
+    } = record_as(&cluster, ROOT, "forged", PeerRole::Client);
+    let (dir, target) = (snapshot.root, EntryTarget::Gone);
+    let entries = vec![RecordedEntry {
+        dir,
+        name: name("f"),
+        target,
+    }];
+    cluster.must(ROOT.shard(), RecordEntries { snapshot, entries });
+    update(&cluster, snapshot, SnapshotUpdate::Publish(sums));
+    assert_eq!(cluster.lookup(dir, "f"), None);
+    let id = take(&cluster, ROOT, "honest");
+    assert!(cluster.lookup(id.root, "f").is_some());
 }

@@ -2,13 +2,14 @@
 //! sign proofs.
 
 use std::cell::{Cell, RefCell, RefMut};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use eggs_cdc::{CdcCommand, TransactionOutcome};
 use eggs_client::ClientError;
 use eggs_client::maintenance::{ExtentRepair, RepairAction, RepairEvent, Repaired};
 use eggs_fixture::{MemoryCluster, key_of};
+use eggs_machine::{Fault, MemoryStore, Scan, StoreRead, Table, Visit};
 use eggs_proto::block::{BlockRefusal, DamagedBlock};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::forward::ExtentForward;
@@ -50,7 +51,7 @@ pub struct TestCluster {
     pub forwards: RefCell<Option<Vec<ExtentForward>>>,
     pub queries: Cell<u64>,
     pub changes: Cell<u64>,
-    /// The old versions and extents in all replies.
+    /// The old versions and extents in all replies, and the rows that snapshots have read.
     pub rows: Cell<u64>,
     /// Whether shards refuse changes that need space.
     pub is_full: Cell<bool>,
@@ -68,6 +69,24 @@ pub struct TestCluster {
 }
 
 pub type Deed = Box<dyn FnOnce(&TestCluster)>;
+
+/// Counts each lookup, each scan and each row of a scan.
+struct CountedStore<'a>(&'a MemoryStore, &'a Cell<u64>);
+
+impl StoreRead for CountedStore<'_> {
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+        self.1.update(|rows| rows + 1);
+        self.0.get(table, key)
+    }
+
+    fn scan(&self, scan: Scan<'_>, visit: &mut Visit<'_>) -> Result<(), Fault> {
+        self.1.update(|rows| rows + 1);
+        self.0.scan(scan, &mut |key, value| {
+            self.1.update(|rows| rows + 1);
+            visit(key, value)
+        })
+    }
+}
 
 pub fn at(dir: InodeId, text: &str) -> EntryName {
     let name = name(text);
@@ -158,11 +177,21 @@ impl TestCluster {
         metadata.answer_query(shard, PeerRole::Server, now, asked)
     }
 
-    /// Reads for a snapshot. Nothing changes meanwhile, so the state needs no pin.
-    pub fn capture(&self, shard: ShardId, query: &CaptureQuery) -> Result<CaptureReply, Refusal> {
+    /// The state of all shards, for the cut of a snapshot.
+    pub fn pin_shards(&self) -> BTreeMap<ShardId, MemoryStore> {
+        self.metadata.borrow().shards.clone()
+    }
+
+    /// Reads for a snapshot, and counts the rows.
+    pub fn capture(
+        &self,
+        shard: ShardId,
+        pinned: &MemoryStore,
+        query: &CaptureQuery,
+    ) -> Result<CaptureReply, Refusal> {
         let mut metadata = self.metadata.borrow_mut();
-        let store = &*metadata.shards.entry(shard).or_default();
-        let (pinned, current) = (store, store);
+        let current = &CountedStore(metadata.shards.entry(shard).or_default(), &self.rows);
+        let pinned = &CountedStore(pinned, &self.rows);
         eggs_shard::answer_capture(shard, eggs_shard::CaptureStates { pinned, current }, query)
             .unwrap()
     }

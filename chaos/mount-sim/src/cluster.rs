@@ -340,6 +340,10 @@ struct PinnedShard<'a>(&'a SimCluster, MemoryStore);
 impl CaptureTarget for PinnedShard<'_> {
     type Error = Refusal;
 
+    fn tracking_shards(&self) -> Vec<ShardId> {
+        vec![SHARD]
+    }
+
     async fn read_pinned(&self, _: ShardId, query: CaptureQuery) -> Result<CaptureReply, Refusal> {
         let (pinned, current) = (&self.1, &self.0.shard.lock().store);
         answer_capture(SHARD, CaptureStates { pinned, current }, &query).expect(NO_FAULT)

@@ -34,6 +34,7 @@ pub const EXPECTED: &[&str] = &[
     "an unfinished snapshot expired",
     "only snapshots hold a file",
     "accepted BeginSnapshot",
+    "accepted FreezeAndClean",
     "accepted FreezeInodes",
     "accepted RecordEntries",
     "accepted ReleaseSnapshot",

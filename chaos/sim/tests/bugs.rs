@@ -41,6 +41,8 @@ fn workload_of(bug: Bug) -> Workload {
         | Bug::CatalogLeaseNotAwaited
         | Bug::HoldStaysWithFile
         | Bug::SharedEntryReleased
+        | Bug::ChangedFileNotDirty
+        | Bug::ChangeAfterCutForgotten
         | Bug::ExtendRewritesHeld => Workload::Snapshots,
         _ => Workload::Files,
     }
@@ -149,6 +151,8 @@ bugs! {
     hold_stays_with_file: HoldStaysWithFile, 120;
     shared_entry_released: SharedEntryReleased, 120;
     extend_rewrites_held: ExtendRewritesHeld, 120;
+    changed_file_not_dirty: ChangedFileNotDirty, 120;
+    change_after_cut_forgotten: ChangeAfterCutForgotten, 120;
     hidden_counter_is_seen: HiddenCounter, 60;
     clock_read_is_seen: ClockRead, 60;
     hash_order_is_seen: HashOrder, 60;

@@ -21,6 +21,7 @@ pub async fn check_recording(
 ) -> CallResult<Option<Refusal>> {
     let snapshot = match (caller, change) {
         (PeerRole::Client, ShardChange::FreezeInodes(change)) => change.snapshot,
+        (PeerRole::Client, ShardChange::FreezeAndClean(change)) => change.freeze.snapshot,
         (PeerRole::Client, ShardChange::RecordEntries(change)) => change.snapshot,
         _other => return Ok(None),
     };

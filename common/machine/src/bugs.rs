@@ -167,6 +167,10 @@ AncestorsNotTraced,
     SharedEntryReleased,
     /// An append stores bytes again that a snapshot holds, and the snapshot shows the new ones.
     ExtendRewritesHeld,
+    /// A file that changes in place does not make its name dirty, so the next snapshot misses it.
+    ChangedFileNotDirty,
+    /// A name that changes between a cut and its recording is missing from the next snapshot.
+    ChangeAfterCutForgotten,
 }
 
 #[cfg(not(feature = "bugs"))]

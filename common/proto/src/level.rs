@@ -153,6 +153,12 @@ pub const LAST_USE: Feature = Feature {
     since: FeatureLevel(2),
 };
 
+/// Shards note what has changed since a snapshot, so the next one needs no walk (ADR 135).
+pub const DIRTY_NAMES: Feature = Feature {
+    name: "snapshots that cost what has changed",
+    since: FeatureLevel(2),
+};
+
 /// The levels that a program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelRange {

@@ -1141,6 +1141,7 @@ enum {
 	wire_shard_change_is_schedule_thinned = 81,
 	wire_shard_change_is_record_uses = 82,
 	wire_shard_change_is_expire_file = 83,
+	wire_shard_change_is_freeze_and_clean = 84,
 };
 
 struct wire_shard_change {

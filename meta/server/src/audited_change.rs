@@ -95,6 +95,7 @@ impl AuditedChange {
             }
             transient_write!()
             | C::FreezeInodes(_)
+            | C::FreezeAndClean(_)
             | C::RecordEntries(_)
             | C::StoreDigests(_)
             | server_change!()

@@ -76,6 +76,7 @@ pub fn lock_demand(
         | C::ScheduleSnapshots(_)
         | C::ScheduleThinned(_)
         | C::FreezeInodes(_)
+        | C::FreezeAndClean(_)
         | C::RecordEntries(_)
         | C::StoreDigests(_)
         | C::ReserveName(_)

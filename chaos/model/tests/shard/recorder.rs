@@ -77,6 +77,10 @@ impl RequestQueue {
 impl CaptureTarget for RequestQueue {
     type Error = Refusal;
 
+    fn tracking_shards(&self) -> Vec<ShardId> {
+        vec![SHARD]
+    }
+
     async fn read_pinned(&self, _: ShardId, query: CaptureQuery) -> Result<CaptureReply, Refusal> {
         let read = self.send_request(move |cluster, pinned| {
             let current = cluster.store();

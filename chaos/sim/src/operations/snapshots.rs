@@ -182,6 +182,10 @@ impl Recorder<'_> {
 impl CaptureTarget for Recorder<'_> {
     type Error = Failure;
 
+    fn tracking_shards(&self) -> Vec<ShardId> {
+        self.pins.keys().copied().collect()
+    }
+
     async fn read_pinned(&self, shard: ShardId, query: CaptureQuery) -> Outcome<CaptureReply> {
         self.prepare_request().await?;
         let Some(node) = self.pins.get(&shard) else {

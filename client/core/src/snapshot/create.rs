@@ -12,7 +12,7 @@ use eggs_proto::shard::{
 };
 use eggs_proto::snapshot::{RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotStage};
 use eggs_proto::tree::TreeSums;
-use eggs_proto::{CallError, GroupId, Refusal, ShardId};
+use eggs_proto::{CallError, DIRTY_NAMES, GroupId, Refusal, ShardId};
 use futures::future::join_all;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
@@ -77,9 +77,9 @@ impl Client {
     /// copies no content, and computes no digest: see [`Client::digest_snapshot`].
     ///
     /// The snapshot has all changes that were acknowledged before the call. It takes time for each
-    /// directory, and for each file that has changed since the last snapshot. All writers of the
-    /// cluster wait briefly, a second at most. While another client records a snapshot of the same
-    /// directory, the call waits for it without a time limit.
+    /// name that has changed since the last snapshot, and for the directories above. All writers of
+    /// the cluster wait briefly, a second at most. While another client records a snapshot of the
+    /// same directory, the call waits for it without a time limit.
     ///
     /// # Errors
     /// `Exists`, `SnapshotName`, `TooManySnapshots`, `CatalogHidden`, `NotDirectory`, `ReadOnly`,
@@ -220,6 +220,11 @@ impl PinnedCluster<'_> {
 
 impl CaptureTarget for PinnedCluster<'_> {
     type Error = ClientError;
+
+    fn tracking_shards(&self) -> Vec<ShardId> {
+        let level = self.client.inner.cluster.map().level;
+        Vec::from_iter(ShardId::all().filter(|_| level.permits(&DIRTY_NAMES)))
+    }
 
     async fn read_pinned(
         &self,

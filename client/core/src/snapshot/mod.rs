@@ -7,6 +7,7 @@ mod catalog;
 mod create;
 mod diff;
 mod digest;
+mod dirty;
 mod listing;
 mod local_digest;
 mod merkle;

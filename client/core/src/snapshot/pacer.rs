@@ -2,7 +2,7 @@
 //! in turn, so the changes of other clients would queue behind large batches.
 
 use eggs_proto::ShardId;
-use eggs_proto::shard::{ShardChange, ShardReply};
+use eggs_proto::shard::{FreezeAndClean, ShardChange, ShardReply};
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
 use tokio::sync::Semaphore;
 
@@ -30,7 +30,10 @@ impl RowPacer {
         change: ShardChange,
     ) -> Result<ShardReply, ClientError> {
         let rows = match &change {
-            ShardChange::FreezeInodes(change) => change.inodes.len() + change.departed.len(),
+            ShardChange::FreezeInodes(freeze)
+            | ShardChange::FreezeAndClean(FreezeAndClean { freeze, .. }) => {
+                freeze.inodes.len() + freeze.departed.len()
+            }
             ShardChange::RecordEntries(change) => change.entries.len(),
             ShardChange::StoreDigests(change) => change.digests.len(),
             _other => 1,

@@ -4,15 +4,16 @@
 //! It knows no clock and no network: the simulator runs it, too.
 //!
 //! A snapshot inherits the directories of its chain (ADR 113). The walk copies those that differ,
-//! and then all above them, whose digests differ. It keeps about 60 bytes for each inherited one.
+//! and then all above them, whose digests differ. It keeps about 60 bytes for each inherited one
+//! that it reaches. If the shards know what has changed, it reaches only those paths (ADR 135).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 
 use eggs_proto::shard::{
-    CaptureQuery, CaptureReply, CapturedInode, DirectoryCursor, DirectoryDifferences, EntryTarget,
-    FreezeInodes, InodeImage, NameDifference, RecordEntries, RecordedEntry, ShardChange,
-    ShardReply,
+    CaptureQuery, CaptureReply, CapturedInode, ComparedNames, DirectoryCursor,
+    DirectoryDifferences, EntryTarget, FreezeAndClean, FreezeInodes, InodeImage, NameDifference,
+    RecordEntries, RecordedEntry, ShardChange, ShardReply,
 };
 use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotId};
 use eggs_proto::tree::TreeSums;
@@ -20,6 +21,7 @@ use eggs_proto::{InodeId, InvalidArgument, Refusal, ShardId};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
 
+use super::dirty::{DirtyTree, RowsByShard, describe_members, find_dirty, has_parent};
 use super::{REQUESTS_IN_FLIGHT, SnapshotProgress};
 
 /// Most pages of directories in one wave. This limits the memory of the walk.
@@ -27,12 +29,15 @@ const WAVE_PAGES_MAX: usize = 2048;
 /// The size of the extended attributes from which a batch of entries is sent, in bytes.
 const BATCH_XATTR_BYTES: usize = 512 << 10;
 /// A reply does not match its request.
-const UNEXPECTED: Refusal = Refusal::Invalid(InvalidArgument::Encoding);
+pub(super) const UNEXPECTED: Refusal = Refusal::Invalid(InvalidArgument::Encoding);
 
 /// A cluster with pinned states.
 pub trait CaptureTarget {
     /// Why a request has failed.
     type Error: From<Refusal>;
+
+    /// All shards of the cluster if they note changes for snapshots, and otherwise none.
+    fn tracking_shards(&self) -> Vec<ShardId>;
 
     /// Reads the pinned state of a shard.
     fn read_pinned(
@@ -53,6 +58,8 @@ pub trait CaptureTarget {
 struct OpenPage {
     dir: InodeId,
     after: Option<DirectoryCursor>,
+    /// With a scope, the page adds only its growth to the sums. Without one, it adds all its files.
+    scope: Option<ComparedNames>,
 }
 
 /// An entry whose inode has to be frozen first: a directory, or a file of another shard.
@@ -82,6 +89,8 @@ struct InheritedInodes {
     parents_of_copies: BTreeSet<InodeId>,
     /// Those that have lost a name. They may have another one.
     unnamed: BTreeSet<InodeId>,
+    /// Those that have lost a name, and that the walk had not reached at its end.
+    departed: BTreeSet<InodeId>,
 }
 
 /// What one shard has contributed to a wave.
@@ -92,6 +101,10 @@ struct WaveResult {
     waiting: Vec<WaitingEntry>,
     /// Entries that can be recorded. They wait for more, to save a commit.
     ready: Vec<RecordedEntry>,
+    /// The frozen inodes of names whose sums the previous snapshot has counted.
+    counted: Vec<InodeId>,
+    /// The inherited directories whose last page was compared.
+    finished: Vec<InodeId>,
 }
 
 struct TreeRecorder<'a, T> {
@@ -99,6 +112,10 @@ struct TreeRecorder<'a, T> {
     snapshot: SnapshotId,
     progress: &'a SnapshotProgress,
     inherited: Mutex<InheritedInodes>,
+    /// What has changed, unless the walk compares all names.
+    dirty: Option<DirtyTree>,
+    /// Each batch goes with a change that its shard needs anyway, if there is one.
+    unclean: Mutex<RowsByShard>,
 }
 
 /// Records the pinned tree in a snapshot that has begun. Returns its sums.
@@ -111,30 +128,60 @@ pub async fn record_tree<T: CaptureTarget>(
     snapshot: SnapshotId,
     progress: &SnapshotProgress,
 ) -> Result<TreeSums, T::Error> {
-    let recorder = TreeRecorder {
+    let (dirty, unclean) = find_dirty(target, snapshot).await?;
+    let mut recorder = TreeRecorder {
         target,
         snapshot,
         progress,
         inherited: Mutex::default(),
+        dirty,
+        unclean: Mutex::new(unclean),
     };
     let top = [(snapshot.tree.to_catalog(), snapshot.tree)];
+    // The top comes first. Its shard refuses a recorder that has expired before its cut.
     recorder
         .freeze_inodes(snapshot.tree.shard(), &top, CopyRule::Always)
         .await?;
-    let (dir, after) = (snapshot.root, None);
-    let (mut open, mut sums) = (vec![OpenPage { dir, after }], TreeSums::default());
-    while !open.is_empty() {
-        let wave = open.split_off(open.len().saturating_sub(WAVE_PAGES_MAX));
-        let mut done = recorder.run_wave(wave).await?;
-        open.append(&mut done.pages);
-        sums = sums.plus(done.sums);
+    let mut sums = recorder.walk_tree().await?;
+    if recorder.dirty.is_some() && recorder.may_have_missed_names().await? {
+        recorder.dirty = None;
+        sums = recorder.walk_tree().await?;
     }
     recorder.copy_ancestors().await?;
     recorder.drop_departed().await?;
+    recorder.clean_rest().await?;
     Ok(sums)
 }
 
 impl<T: CaptureTarget> TreeRecorder<'_, T> {
+    /// Records all differences, and finds what has left the tree. Returns the sums of the tree.
+    async fn walk_tree(&self) -> Result<TreeSums, T::Error> {
+        let mut open = Vec::from_iter(self.first_page(self.snapshot.root));
+        let mut sums = (self.dirty.as_ref()).map_or_else(TreeSums::default, |it| it.previous);
+        while !open.is_empty() {
+            let wave = open.split_off(open.len().saturating_sub(WAVE_PAGES_MAX));
+            let mut done = self.run_wave(wave).await?;
+            open.append(&mut done.pages);
+            sums = sums.plus(done.sums);
+        }
+        sums = sums.plus(self.list_departed().await?);
+        // A conversion may have changed the space of a file between its addition and its removal.
+        sums.physical_bytes = sums.physical_bytes.cast_signed().max(0).cast_unsigned();
+        Ok(sums)
+    }
+
+    /// Returns no page if nothing has changed at or below a frozen directory.
+    fn first_page(&self, dir: InodeId) -> Option<OpenPage> {
+        let scope = match &self.dirty {
+            Some(dirty) if self.inherited.lock().reached.contains_key(&dir) => {
+                Some(dirty.scope_of(dir)?)
+            }
+            Some(_) | None => None,
+        };
+        let after = None;
+        Some(OpenPage { dir, after, scope })
+    }
+
     async fn run_wave(&self, pages: Vec<OpenPage>) -> Result<WaveResult, T::Error> {
         let mut all = WaveResult::default();
         let pages = group_by_shard(pages, |page| page.dir);
@@ -145,7 +192,52 @@ impl<T: CaptureTarget> TreeRecorder<'_, T> {
         frozen.await?.into_iter().for_each(|one| all.add(one));
         let ready = group_by_shard(std::mem::take(&mut all.ready), |entry| entry.dir);
         run_all(ready, |(shard, list)| self.record_entries(shard, list)).await?;
+        let counted = self.sum_members(std::mem::take(&mut all.counted)).await?;
+        all.sums = all.sums.minus(counted);
+        all.pages.extend(self.enter_dirty(&all.finished).await?);
         Ok(all)
+    }
+
+    /// Enters the dirty subdirectories whose own names have not changed.
+    async fn enter_dirty(&self, parents: &[InodeId]) -> Result<Vec<OpenPage>, T::Error> {
+        let Some(dirty) = &self.dirty else {
+            return Ok(Vec::new());
+        };
+        let mut children = Vec::new();
+        for &parent in parents {
+            let known = self.inherited.lock();
+            let is_open = |it: &_| !known.reached.contains_key(it) && !known.unnamed.contains(it);
+            let open = dirty.children(parent).filter(|(frozen, _)| is_open(frozen));
+            children.extend(open.map(|(_, source)| (parent, source)));
+        }
+        (self.progress.directories).fetch_add(children.len() as u64, Relaxed);
+        let groups = group_by_shard(children, |it| it.1);
+        let frozen = run_all(groups, |(shard, list)| async move {
+            self.freeze_inodes(shard, &list, CopyRule::IfChanged).await
+        });
+        let frozen = frozen.await?.into_iter().flat_map(|(dirs, _)| dirs);
+        Ok(frozen.filter_map(|dir| self.first_page(dir)).collect())
+    }
+
+    /// What one name of each of these frozen inodes has added to the previous snapshot.
+    async fn sum_members(&self, mut inodes: Vec<InodeId>) -> Result<TreeSums, T::Error> {
+        let directories = TreeSums {
+            directories: inodes.extract_if(.., |it| it.is_directory()).count() as u64,
+            ..TreeSums::default()
+        };
+        let files = describe_members(self.target, self.snapshot, inodes).await?;
+        Ok(files
+            .iter()
+            .fold(directories, |sums, it| sums.plus(it.sums)))
+    }
+
+    /// Returns true if a file with hard links has lost a name. It may have another one in a part of
+    /// the tree that has not changed.
+    async fn may_have_missed_names(&self) -> Result<bool, T::Error> {
+        let mut files = Vec::from_iter(self.inherited.lock().departed.iter().copied());
+        files.retain(|it| !it.is_directory());
+        let files = describe_members(self.target, self.snapshot, files).await?;
+        Ok(!files.iter().all(has_parent))
     }
 
     async fn compare_pages(
@@ -154,14 +246,17 @@ impl<T: CaptureTarget> TreeRecorder<'_, T> {
         pages: Vec<OpenPage>,
     ) -> Result<WaveResult, T::Error> {
         let mut result = WaveResult::default();
-        for OpenPage { dir, after } in pages {
-            let page = self.read_page(OpenPage { dir, after }).await?;
+        for open @ OpenPage { dir, scope, .. } in pages {
+            let page = self.read_page(open).await?;
+            let is_file = |it: &&NameDifference| matches!(it.target, EntryTarget::File(_));
+            let changed_files = page.entries.iter().filter(is_file).count() as u64;
             for NameDifference {
                 name,
                 target,
                 recorded,
             } in page.entries
             {
+                result.counted.extend(recorded.filter(|_| scope.is_some()));
                 let entry = RecordedEntry { dir, name, target };
                 match entry.target {
                     EntryTarget::Inode(source) => result.waiting.push(WaitingEntry {
@@ -175,10 +270,16 @@ impl<T: CaptureTarget> TreeRecorder<'_, T> {
                     }
                 }
             }
-            self.count_inodes(&mut result, page.sums);
-            if page.next.is_some() {
-                let after = page.next;
-                result.pages.push(OpenPage { dir, after });
+            match scope {
+                Some(_) => {
+                    result.sums = result.sums.plus(page.sums);
+                    self.progress.files.fetch_add(changed_files, Relaxed);
+                }
+                None => self.count_inodes(&mut result, page.sums),
+            }
+            match page.next {
+                after @ Some(_) => result.pages.push(OpenPage { dir, after, scope }),
+                None => result.finished.extend(scope.map(|_| dir)),
             }
             if batch_length(&result.ready) < result.ready.len() {
                 let ready = std::mem::take(&mut result.ready);
@@ -190,12 +291,15 @@ impl<T: CaptureTarget> TreeRecorder<'_, T> {
 
     async fn read_page(
         &self,
-        OpenPage { dir, after }: OpenPage,
+        OpenPage { dir, after, scope }: OpenPage,
     ) -> Result<DirectoryDifferences, T::Error> {
-        let query = CaptureQuery::Differences { dir, after };
+        let query = match scope {
+            Some(scope) => CaptureQuery::Changes { dir, after, scope },
+            None => CaptureQuery::Differences { dir, after },
+        };
         match self.target.read_pinned(dir.shard(), query).await? {
             CaptureReply::Differences(page) => Ok(page),
-            CaptureReply::Images(_) => Err(UNEXPECTED.into()),
+            _other => Err(UNEXPECTED.into()),
         }
     }
 
@@ -218,8 +322,7 @@ impl<T: CaptureTarget> TreeRecorder<'_, T> {
         ) in waiting.into_iter().zip(frozen)
         {
             if inode.is_directory() {
-                let (dir, after) = (inode, None);
-                result.pages.push(OpenPage { dir, after });
+                result.pages.extend(self.first_page(inode));
             }
             if recorded != Some(inode) {
                 self.inherited.lock().note_unnamed(entry.dir, recorded);
@@ -280,12 +383,17 @@ impl<T: CaptureTarget> TreeRecorder<'_, T> {
         if inodes.is_empty() && departed.is_empty() {
             return Ok(Vec::new());
         }
-        let change = FreezeInodes {
+        let freeze = FreezeInodes {
             snapshot: self.snapshot,
             inodes,
             departed,
         };
-        let reply = self.target.apply_change(shard, change.into()).await?;
+        let rows = self.unclean.lock().get_mut(&shard).and_then(Vec::pop);
+        let change = match rows {
+            Some(rows) => FreezeAndClean { freeze, rows }.into(),
+            None => freeze.into(),
+        };
+        let reply = self.target.apply_change(shard, change).await?;
         Ok(reply.try_into().map_err(|_| UNEXPECTED)?)
     }
 
@@ -298,34 +406,70 @@ impl<T: CaptureTarget> TreeRecorder<'_, T> {
         copied.await.map(drop)
     }
 
-    /// Ends the inheritance of all that has left the tree, so that its space comes back.
-    async fn drop_departed(&self) -> Result<(), T::Error> {
+    /// Finds all that has left the tree. Returns by how much the sums have grown through that.
+    async fn list_departed(&self) -> Result<TreeSums, T::Error> {
+        let mut sums = TreeSums::default();
         loop {
-            let groups = group_by_shard(self.inherited.lock().take_departed(), |it| *it);
-            if groups.is_empty() {
-                return Ok(());
+            let departed = self.inherited.lock().take_departed_directories();
+            if departed.is_empty() {
+                return Ok(sums);
             }
-            run_all(groups, |(shard, list)| self.drop_members(shard, list)).await?;
+            let emptied = run_all(departed, |dir| self.list_departed_directory(dir)).await?;
+            sums = emptied.into_iter().fold(sums, TreeSums::plus);
         }
     }
 
-    async fn drop_members(&self, shard: ShardId, departed: Vec<InodeId>) -> Result<(), T::Error> {
-        for &dir in departed.iter().filter(|it| it.is_directory()) {
-            let mut next = Some(None);
-            while let Some(after) = next {
-                let page = self.read_page(OpenPage { dir, after }).await?;
-                self.inherited
-                    .lock()
-                    .unnamed
-                    .extend(page.entries.iter().filter_map(|it| it.recorded));
-                next = page.next.map(Some);
+    async fn list_departed_directory(&self, dir: InodeId) -> Result<TreeSums, T::Error> {
+        let scope = self.dirty.is_some().then_some(ComparedNames::Departed);
+        let (mut next, mut sums) = (Some(None), TreeSums::default());
+        while let Some(after) = next {
+            let page = self.read_page(OpenPage { dir, after, scope }).await?;
+            let members = Vec::from_iter(page.entries.iter().filter_map(|it| it.recorded));
+            self.inherited.lock().unnamed.extend(&members);
+            if scope.is_some() {
+                sums = sums.plus(page.sums).minus(self.sum_members(members).await?);
             }
+            next = page.next.map(Some);
         }
-        for batch in departed.chunks(FROZEN_BATCH_MAX) {
-            self.change_members(shard, Vec::new(), batch.to_vec())
-                .await?;
-        }
-        Ok(())
+        Ok(sums)
+    }
+
+    /// Ends the inheritance of all that has left the tree, so that its space comes back.
+    async fn drop_departed(&self) -> Result<(), T::Error> {
+        let InheritedInodes {
+            reached,
+            mut departed,
+            ..
+        } = std::mem::take(&mut *self.inherited.lock());
+        departed.retain(|it| !reached.contains_key(it));
+        let groups = group_by_shard(departed, |it| *it);
+        let dropped = run_all(groups, |(shard, list)| async move {
+            for batch in list.chunks(FROZEN_BATCH_MAX) {
+                self.change_members(shard, Vec::new(), batch.to_vec())
+                    .await?;
+            }
+            Ok(())
+        });
+        dropped.await.map(drop)
+    }
+
+    /// Removes the dirty rows that no other change has taken along.
+    async fn clean_rest(&self) -> Result<(), T::Error> {
+        let unclean = std::mem::take(&mut *self.unclean.lock());
+        let cleaned = run_all(unclean, |(shard, batches)| async move {
+            for rows in batches {
+                let (snapshot, inodes, departed) = (self.snapshot, Vec::new(), Vec::new());
+                let freeze = FreezeInodes {
+                    snapshot,
+                    inodes,
+                    departed,
+                };
+                let change = FreezeAndClean { freeze, rows }.into();
+                self.target.apply_change(shard, change).await?;
+            }
+            Ok(())
+        });
+        cleaned.await.map(drop)
     }
 
     async fn record_entries(
@@ -395,11 +539,11 @@ impl InheritedInodes {
         ancestors
     }
 
-    /// The inodes that have lost their last name. It returns each of them once.
-    fn take_departed(&mut self) -> BTreeSet<InodeId> {
-        let mut departed = std::mem::take(&mut self.unnamed);
-        departed.retain(|it| self.reached.insert(*it, None).is_none());
-        departed
+    /// Notes the inodes that have lost their last name. Returns each such directory once.
+    fn take_departed_directories(&mut self) -> Vec<InodeId> {
+        let mut lost = std::mem::take(&mut self.unnamed);
+        lost.retain(|it| !self.reached.contains_key(it) && self.departed.insert(*it));
+        lost.into_iter().filter(|it| it.is_directory()).collect()
     }
 }
 
@@ -409,6 +553,8 @@ impl WaveResult {
         self.pages.append(&mut other.pages);
         self.waiting.append(&mut other.waiting);
         self.ready.append(&mut other.ready);
+        self.counted.append(&mut other.counted);
+        self.finished.append(&mut other.finished);
     }
 }
 

@@ -109,6 +109,7 @@ const CHANGES: &[(&str, Sender)] = &[
     ("UpdateSnapshot", Library("snapshot/catalog.rs")),
     ("ScheduleSnapshots", Library("snapshot/catalog.rs")),
     ("FreezeInodes", Library("snapshot/record.rs")),
+    ("FreezeAndClean", Library("snapshot/record.rs")),
     ("RecordEntries", Library("snapshot/record.rs")),
     ("StoreDigests", Library("snapshot/digest.rs")),
     ("ReleaseSnapshot", COLLECTOR),

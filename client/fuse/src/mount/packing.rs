@@ -46,13 +46,13 @@ fn count_entries(fs: &FileSystem) -> usize {
 }
 
 fn pack_tables(fs: &FileSystem) {
-    let before = count_entries(fs);
-    fs.mount.client.pack_caches();
-    pack_names(fs);
-    // Trimming also costs a stream its free buffers, so it has to be worth that.
-    if count_entries(fs) + ENTRIES_MIN / 2 <= before {
-        trim_heap();
-    }
+    with_trimmed_heap(|| {
+        let before = count_entries(fs);
+        fs.mount.client.pack_caches();
+        pack_names(fs);
+        // Trimming also costs a stream its free buffers, so it has to be worth that.
+        count_entries(fs) + ENTRIES_MIN / 2 <= before
+    });
 }
 
 const fn is_quiet(entries: usize, uses: usize) -> bool {
@@ -73,13 +73,29 @@ fn pack_names(fs: &FileSystem) {
     fs.mount.names.lock().shrink_tables();
 }
 
-/// Makes glibc return free pages to the system. jemalloc does that by itself (ADR 120).
+/// Makes glibc return memory to the system if `work` says that it has freed much. jemalloc does
+/// that by itself (ADR 120).
+///
+/// `malloc_trim` leaves the free end of each thread's arena, which only `free` can shrink. So the
+/// threshold for that is low meanwhile. Setting it stops glibc from raising its thresholds, so they
+/// end at the values that it would reach.
 #[allow(unsafe_code)]
-fn trim_heap() {
+#[cfg_attr(not(target_env = "gnu"), expect(unused_variables))]
+fn with_trimmed_heap(work: impl FnOnce() -> bool) {
     #[cfg(target_env = "gnu")]
-    // SAFETY: malloc_trim locks for itself and may be called at any time.
+    // SAFETY: mallopt takes two integers, locks for itself, and may be called at any time.
     unsafe {
-        libc::malloc_trim(0);
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 32 << 20);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 128 << 10);
+    }
+    let has_freed_much = work();
+    #[cfg(target_env = "gnu")]
+    // SAFETY: as above, also for malloc_trim.
+    unsafe {
+        if has_freed_much {
+            libc::malloc_trim(0);
+        }
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 64 << 20);
     }
 }
 

@@ -207,7 +207,7 @@ fn shard_changes_are_pinned() {
             BeginSnapshot, UpdateSnapshot, ScheduleSnapshots, FreezeInodes, RecordEntries,
             StoreDigests, ReleaseSnapshot,
             MakeSubdirectory, RemoveSubdirectory, MoveFile, TraceAncestors, Delegate, Preallocate, RestartExtent,
-            QueueVersions, ScheduleThinned, RecordUses, ExpireFile,
+            QueueVersions, ScheduleThinned, RecordUses, ExpireFile, FreezeAndClean,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -360,6 +360,10 @@ fn shard_changes_are_pinned() {
                 shard::RecordUses { grain: UseGrain::FINEST, events: events.map(|event| (dir, event)).to_vec() }.into()
             },
             shard::ExpireFile(UnlinkFile::new(dir, name())).into(),
+            shard::FreezeAndClean {
+                freeze: shard::FreezeInodes { snapshot: SNAPSHOT, inodes: Vec::new(), departed: vec![file] },
+                rows: shard::DirtyRows { from: vec![1], until: Time(2) },
+            }.into(),
         ],
         golden_file("ShardChange")
     );

@@ -1,8 +1,8 @@
 //! The parts of the messages about snapshots.
 
 use eggs_proto::shard::{
-    CaptureQuery, CaptureReply, CapturedInode, DirectoryDifferences, EntryTarget, InodeImage,
-    NameDifference, SnapshotUpdate,
+    CaptureQuery, CaptureReply, CapturedInode, ComparedNames, DirectoryDifferences, DirtyPage,
+    DirtyRows, EntryTarget, InheritedMember, InodeImage, NameDifference, SnapshotUpdate,
 };
 use eggs_proto::snapshot::{
     DigestDetail, HashedPrefix, MerkleDigest, SnapshotHold, SnapshotId, SnapshotIdentity,
@@ -110,12 +110,18 @@ fn snapshot_parts_are_pinned() {
         "#]]
     );
     pin!(
-        CaptureQuery[Images, Differences],
+        CaptureQuery[Images, Differences, Dirty, Members, Changes],
         [CaptureQuery::Images { snapshot: SNAPSHOT, inodes: vec![(DIR, DIR)] },
-         CaptureQuery::Differences { dir: DIR, after: None }],
+         CaptureQuery::Differences { dir: DIR, after: None },
+         CaptureQuery::Dirty { snapshot: SNAPSHOT, from: vec![1] },
+         CaptureQuery::Members { snapshot: SNAPSHOT, inodes: vec![DIR] },
+         CaptureQuery::Changes { dir: DIR, after: None, scope: ComparedNames::All }],
         expect![[r#"
             Images 00818480808080800481848080808080060181848080808080048184808080808004
             Differences 01818480808080800400
+            Dirty 02818480808080800481848080808080060101
+            Members 0381848080808080048184808080808006018184808080808004
+            Changes 0481848080808080040001
         "#]]
     );
     let prefix = HashedPrefix {
@@ -150,11 +156,39 @@ fn snapshot_parts_are_pinned() {
         ..DirectoryDifferences::default()
     };
     pin!(
-        CaptureReply[Images, Differences],
-        [CaptureReply::Images(vec![captured]), CaptureReply::Differences(differences)],
+        ComparedNames[Dirty, All, Departed],
+        [ComparedNames::Dirty, ComparedNames::All, ComparedNames::Departed],
+        expect![[r#"
+            Dirty 00
+            All 01
+            Departed 02
+        "#]]
+    );
+    let member = InheritedMember {
+        frozen: DIR,
+        source: DIR,
+        parent: None,
+        sums: TreeSums::default(),
+    };
+    let page = DirtyPage {
+        members: vec![member],
+        rows: Some(DirtyRows {
+            from: vec![1],
+            until: eggs_proto::Time(2),
+        }),
+        is_complete: true,
+        previous: None,
+        next: Some(vec![3]),
+    };
+    pin!(
+        CaptureReply[Images, Differences, Dirty, Members],
+        [CaptureReply::Images(vec![captured]), CaptureReply::Differences(differences),
+         CaptureReply::Dirty(page), CaptureReply::Members(vec![member])],
         expect![[r#"
             Images 000181868080808080081112021314152c2e30328186808080808008000103752e78010101818480808080800401
             Differences 0101016e000181848080808080040000000000
+            Dirty 0201818480808080800481848080808080040000000000010101020100010103
+            Members 0301818480808080800481848080808080040000000000
         "#]]
     );
 }

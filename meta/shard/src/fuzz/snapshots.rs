@@ -1,9 +1,9 @@
 //! Changes of snapshots in any order, with any inodes, and reads of what they leave.
 
 use eggs_proto::shard::{
-    BeginSnapshot, CaptureQuery, EntryTarget, FreezeInodes, InodeImage, RecordEntries,
-    RecordedEntry, ReleaseSnapshot, ScheduleSnapshots, ScheduleThinned, ShardChange, ShardQuery,
-    SnapshotUpdate, StoreDigests, UpdateSnapshot,
+    BeginSnapshot, CaptureQuery, ComparedNames, DirtyRows, EntryTarget, FreezeAndClean,
+    FreezeInodes, InodeImage, RecordEntries, RecordedEntry, ReleaseSnapshot, ScheduleSnapshots,
+    ScheduleThinned, ShardChange, ShardQuery, SnapshotUpdate, StoreDigests, UpdateSnapshot,
 };
 use eggs_proto::snapshot::{
     MerkleDigest, SnapshotId, SnapshotOrigin, SnapshotSchedule, ThinnedSchedule,
@@ -87,12 +87,18 @@ pub(super) fn draw(dice: &mut ChangeGenerator, bench: &Bench) -> ShardChange {
             let images = sources.filter_map(|source| any_image(dice, bench, source));
             let inodes = images.map(|image| (frozen, image)).collect();
             let departed = vec![frozen; dice.below(2) as usize];
-            FreezeInodes {
+            let freeze = FreezeInodes {
                 snapshot,
                 inodes,
                 departed,
+            };
+            if dice.below(3) > 0 {
+                return freeze.into();
             }
-            .into()
+            let from = vec![dice.number() as u8; dice.below(2) as usize];
+            let until = eggs_proto::Time(bench.now.0.saturating_sub(dice.below(9)));
+            let rows = DirtyRows { from, until };
+            FreezeAndClean { freeze, rows }.into()
         }
         6..=9 => {
             let target = match (dice.below(6), any_image(dice, bench, inode)) {
@@ -160,6 +166,24 @@ pub(super) fn ask_about_snapshots(dice: &mut ChangeGenerator, bench: &Bench) {
         let _ = bench.query(&query);
     }
     let (pinned, current, after) = (&bench.store, &bench.store, None);
-    let query = CaptureQuery::Differences { dir, after };
-    let _ = answer_capture(ShardId(0), CaptureStates { pinned, current }, &query).unwrap();
+    let (snapshot, from) = (any_snapshot(dice, bench), vec![0; dice.below(2) as usize]);
+    let inodes = vec![dir, other];
+    let scopes = [
+        ComparedNames::Dirty,
+        ComparedNames::All,
+        ComparedNames::Departed,
+    ];
+    let changes = scopes.map(|scope| CaptureQuery::Changes {
+        dir,
+        after: None,
+        scope,
+    });
+    let others = [
+        CaptureQuery::Differences { dir, after },
+        CaptureQuery::Dirty { snapshot, from },
+        CaptureQuery::Members { snapshot, inodes },
+    ];
+    for query in changes.iter().chain(&others) {
+        let _ = answer_capture(ShardId(0), CaptureStates { pinned, current }, query).unwrap();
+    }
 }

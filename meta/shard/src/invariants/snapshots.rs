@@ -2,7 +2,7 @@
 //!
 //! Entries that lead to other shards are checked by the client, which walks the snapshots.
 
-use eggs_machine::{Fault, from_bytes};
+use eggs_machine::{Fault, StoredNumber, from_bytes};
 use eggs_proto::fsck::{Finding, FindingCode};
 use eggs_proto::{InodeId, Name, Time};
 
@@ -13,7 +13,7 @@ use crate::keys::snapshot::{self as key, CopySeries, SnapshotSection};
 use crate::records::InodeRecord;
 use crate::records::snapshot::{
     CatalogRecord, CopyRecord, EntryRecord, FrozenBody, FrozenRecord, HeldSums, HoldList,
-    MemberRecord,
+    MemberRecord, TrackerList,
 };
 use crate::state::{FoundEntry, KeyRange, entry_keys, held_sums, part_ranges};
 
@@ -89,6 +89,10 @@ impl FsckWalk<'_> {
                     frozen,
                     "it is listed as the copy of another inode",
                 );
+                let since = self.read.tracked_since(id)?;
+                let is_tracked = since.is_none_or(|since| range.first.number() < since)
+                    || (self.read.trackers(source)?.iter()).any(|it| it.tree == id);
+                self.demand(is_tracked, source, "a snapshot would miss its changes");
             }
             section @ (SnapshotSection::Entries | SnapshotSection::Sorted) => {
                 return self.check_entry(section, row, from_bytes(value)?);
@@ -109,6 +113,18 @@ impl FsckWalk<'_> {
                     id,
                     "one of its snapshots has an edge without an entry",
                 );
+            }
+            SnapshotSection::Trackers => {
+                for tracker in from_bytes::<TrackerList>(value)?.0 {
+                    let is_due = self.read.newest_copy(tracker.tree, id)?.is_some()
+                        && self.read.tracked_since(tracker.tree)?.is_some();
+                    self.demand(is_due, id, "it has a tracker that no snapshot needs");
+                }
+            }
+            SnapshotSection::TrackedSince | SnapshotSection::Dirty => {
+                let StoredNumber(_) = from_bytes(value)?;
+                let has_members = self.read.end_of_members(id)? > 0;
+                self.demand(has_members, id, "it tracks changes, but has no members");
             }
             SnapshotSection::Holds => {
                 for hold in from_bytes::<HoldList>(value)?.0 {

@@ -1,4 +1,4 @@
-//! Keys of the table [`SNAPSHOTS`](super::SNAPSHOTS). The first byte of a key is its section.
+//! Keys of the table [`SNAPSHOTS`]. The first byte of a key is its section.
 //!
 //! | section | rest of the key | value |
 //! |---|---|---|
@@ -14,6 +14,9 @@
 //! | edges since | tree, source directory | the number of the first copy whose edges have rows |
 //! | starts | tree, source directory, first, hash, name, 0, !first | empty |
 //! | ends | tree, source directory, end, hash, name, 0, !first | empty |
+//! | trackers | source inode | `TrackerList` |
+//! | tracked since | tree | the number of the first chain whose members are all tracked |
+//! | dirty | tree, source inode; then nothing, 0, or hash and name | the log time of the change |
 //!
 //! The *number* of a snapshot is the counter of its root. `first` is the number of the first
 //! snapshot with the entry. Its bits are inverted, so the newest entry of a name comes first.
@@ -22,7 +25,8 @@ use eggs_machine::Fault;
 use eggs_proto::snapshot::{SnapshotId, SnapshotRange};
 use eggs_proto::{InodeId, Name, NameHash};
 
-use super::{damaged_key, inode_of, split_u64};
+use super::{SNAPSHOTS, damaged_key, inode_of, split_u64};
+use crate::state::KeyRange;
 
 /// A kind of rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,10 +43,13 @@ pub(crate) enum SnapshotSection {
     EdgesSince = 9,
     Starts = 10,
     Ends = 11,
+    Trackers = 12,
+    TrackedSince = 13,
+    Dirty = 14,
 }
 
 impl SnapshotSection {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 15] = [
         Self::Catalogs,
         Self::Frozen,
         Self::Members,
@@ -55,6 +62,9 @@ impl SnapshotSection {
         Self::EdgesSince,
         Self::Starts,
         Self::Ends,
+        Self::Trackers,
+        Self::TrackedSince,
+        Self::Dirty,
     ];
 
     /// The key, or the prefix of keys, that consists of these inodes.
@@ -105,6 +115,12 @@ pub(crate) fn parse_member(key: &[u8]) -> Result<(SnapshotRange, InodeId), Fault
     let (end, rest) = split_u64(rest, "snapshots")?;
     let source = inode_of(super::parse_u64(rest, "snapshots")?, "snapshots")?;
     Ok((SnapshotId { tree, root }.until(end), source))
+}
+
+/// The dirty rows of a tree, from a key on that lacks section and tree.
+pub(crate) fn dirty_range(tree: InodeId, from: &[u8]) -> KeyRange {
+    let prefix = SnapshotSection::Dirty.key(&[tree]);
+    KeyRange::with_prefix(SNAPSHOTS, &prefix, [&prefix, from].concat())
 }
 
 /// All copies of one inode in the snapshots of one tree. Those of a directory share their entries.
@@ -221,6 +237,6 @@ mod tests {
         assert_eq!(to_hex(&key), pinned);
         assert_eq!(parse_entry(&key).unwrap(), (series, &position[..], 9));
         assert_eq!(parse_sort_key(&position).unwrap(), name);
-        assert!(parse_entry(&key[..20]).is_err() && SnapshotSection::of_key(&[12]).is_err());
+        assert!(parse_entry(&key[..20]).is_err() && SnapshotSection::of_key(&[15]).is_err());
     }
 }

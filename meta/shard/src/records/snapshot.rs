@@ -89,6 +89,17 @@ pub(crate) struct ContentHold {
     pub(crate) bytes: u64,
 }
 
+/// The trees that note the changes of an inode.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct TrackerList(pub(crate) Vec<Tracker>);
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Tracker {
+    pub(crate) tree: InodeId,
+    /// The frozen directory that had a name of the inode when it was last frozen.
+    pub(crate) parent: InodeId,
+}
+
 /// The size of a file that only snapshots hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HeldSums(pub(crate) TreeSums);
@@ -114,6 +125,9 @@ impl Stored for EntryRecord {
 }
 impl Stored for HoldList {
     const WHAT: &'static str = "holds";
+}
+impl Stored for TrackerList {
+    const WHAT: &'static str = "trackers of inodes";
 }
 impl Stored for HeldSums {
     const WHAT: &'static str = "held space";

@@ -197,7 +197,7 @@ impl OpenDirectory {
             }
             None => state.store.delete(keys::DENTRIES, &key),
         }
-        Ok(())
+        Ok(state.note_name_change(self.id, name, dentry.is_some())?)
     }
 
     /// Notes a change of a name, if a recount of the directory is running.

@@ -106,6 +106,7 @@ impl ShardState<'_> {
         self.list_draft(id, old, Some(record))?;
         self.list_held(id, old, record);
         self.note_inheritance(old, record)?;
+        self.note_inode_change(id, old, record)?;
         self.update_parents(id, old, record)?;
         self.update_cached(id, old, record)
     }

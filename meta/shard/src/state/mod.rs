@@ -67,7 +67,9 @@ pub(crate) use recount::RunningRecount;
 #[cfg(test)]
 pub(crate) use recount::{RecountPosition, ShardRecount};
 pub(crate) use scan::{KeyRange, visit_range};
-pub(crate) use snapshots::{FoundEntry, FrozenDirectory, entry_keys, held_sums, part_ranges};
+pub(crate) use snapshots::{
+    ALL_NAMES, DIRTY_ROWS_MAX, FoundEntry, FrozenDirectory, entry_keys, held_sums, part_ranges,
+};
 pub(crate) use transient::{OpenTransient, shorten_note};
 pub(crate) use trees::{
     NameCounts, TreeChild, TreeDirty, TreeRecord, ValueChange, bytes_of, unit_sums,

@@ -52,6 +52,10 @@ impl KeyRange {
         Ok(rows)
     }
 
+    pub(crate) fn has_rows(&self, store: &dyn StoreRead) -> Result<bool, Fault> {
+        Ok(!self.read_rows(store, 1, |_, _| Ok(()))?.is_empty())
+    }
+
     pub(crate) fn starting_at(table: Table, from: Vec<u8>) -> Self {
         Self {
             table,

@@ -37,7 +37,7 @@ impl StateReader<'_> {
             until: keys::after_prefix(last),
             ..KeyRange::starting_at(keys::XATTRS, first.to_vec())
         };
-        Ok(!range.read_rows(self.store, 1, |_, _| Ok(()))?.is_empty())
+        range.has_rows(self.store)
     }
 }
 

@@ -9,16 +9,16 @@ use super::{
     CommittedFile, ConvertExtent, CreateDirectory, CreateFile, CreateSymlink, CreateTransient,
     CreateWithExtent, DelegateDirectories, DelegatedDirectory, DelegationBatch, DestroyTransient,
     DetachDirectory, DiscardUnnamed, DiscardVersion, DraftSuccessor, DropReference, EndDraft,
-    ExpireFile, FinishRepair, FreezeInodes, GarbageErased, HardLink, JobProgress, KeepAlive,
-    LockDentry, LockRange, LockVersion, LockedDentry, MakeSubdirectory, MarkBlocks, MarkDeleted,
-    MoveFile, NewDentry, NewTransient, PlacedBlock, PreallocateExtents, Publish, QueueVersions,
-    RecordEntries, RecordUses, ReleaseDentry, ReleaseSnapshot, RelinkExtent, RemoveDirectory,
-    RemoveSubdirectory, RemoveXattr, RenameDentry, RenewDraft, ReplaceBlocks, ReportReferences,
-    ReportTrees, ReserveFiles, ReserveName, RestartExtent, RestoreDentry, ReviveDirectory,
-    SaveDraft, ScheduleSnapshots, ScheduleThinned, SetAttributes, SetLocks, SetPolicy, SetXattr,
-    SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees, ShardReply, ShareExtents,
-    SharedExtents, StartedFile, StoreDigests, TraceAncestors, UndeleteFile, UnlinkFile,
-    UpdateSnapshot, WatchFiles,
+    ExpireFile, FinishRepair, FreezeAndClean, FreezeInodes, GarbageErased, HardLink, JobProgress,
+    KeepAlive, LockDentry, LockRange, LockVersion, LockedDentry, MakeSubdirectory, MarkBlocks,
+    MarkDeleted, MoveFile, NewDentry, NewTransient, PlacedBlock, PreallocateExtents, Publish,
+    QueueVersions, RecordEntries, RecordUses, ReleaseDentry, ReleaseSnapshot, RelinkExtent,
+    RemoveDirectory, RemoveSubdirectory, RemoveXattr, RenameDentry, RenewDraft, ReplaceBlocks,
+    ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestartExtent, RestoreDentry,
+    ReviveDirectory, SaveDraft, ScheduleSnapshots, ScheduleThinned, SetAttributes, SetLocks,
+    SetPolicy, SetXattr, SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees,
+    ShardReply, ShareExtents, SharedExtents, StartedFile, StoreDigests, TraceAncestors,
+    UndeleteFile, UnlinkFile, UpdateSnapshot, WatchFiles,
 };
 use crate::fsck::ShardFix;
 use crate::snapshot::SnapshotInfo;
@@ -121,6 +121,7 @@ macro_rules! shard_changes {
             ScheduleThinned(ScheduleThinned) -> (),
             RecordUses(RecordUses) -> (),
             ExpireFile(ExpireFile) -> (),
+            FreezeAndClean(FreezeAndClean) -> Vec<InodeId>,
         }
     };
 }
@@ -155,6 +156,7 @@ impl ShardChange {
         let is_ruled = matches!(placement, Some(Placement::Ruled(_) | Placement::Repair(_)));
         match self {
             Self::SetLocks(request) if request.is_recallable() => level.permits(&RECALLED_LOCKS),
+            Self::FreezeAndClean(_) => level.permits(&crate::DIRTY_NAMES),
             Self::QueueVersions(_) => level.permits(&crate::COLLECTION_QUEUES),
             Self::ScheduleThinned(_) => level.permits(&crate::THINNED_SCHEDULES),
             Self::RecordUses(_) | Self::ExpireFile(_) => level.permits(&crate::LAST_USE),

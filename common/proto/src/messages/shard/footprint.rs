@@ -66,6 +66,7 @@ macro_rules! snapshot_change {
             | $crate::shard::ShardChange::ScheduleSnapshots(_)
             | $crate::shard::ShardChange::ScheduleThinned(_)
             | $crate::shard::ShardChange::FreezeInodes(_)
+            | $crate::shard::ShardChange::FreezeAndClean(_)
             | $crate::shard::ShardChange::RecordEntries(_)
             | $crate::shard::ShardChange::StoreDigests(_)
     };

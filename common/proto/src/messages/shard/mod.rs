@@ -68,11 +68,11 @@ pub use reply::{
     TransientInfo, Usage,
 };
 pub use snapshot::{
-    BeginSnapshot, CaptureQuery, CaptureReply, CapturedInode, DirectoryDifferences, EntryDetails,
-    EntryTarget, FreezeInodes, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection,
-    HeldSpacePage, HoldingFile, InodeImage, NameDifference, RecordEntries, RecordedEntry,
-    ReleaseSnapshot, ScheduleSnapshots, ScheduleThinned, SnapshotUpdate, StoreDigests,
-    UpdateSnapshot,
+    BeginSnapshot, CaptureQuery, CaptureReply, CapturedInode, ComparedNames, DirectoryDifferences,
+    DirtyPage, DirtyRows, EntryDetails, EntryTarget, FreezeAndClean, FreezeInodes, FrozenEntry,
+    FrozenInode, FrozenPage, FrozenSelection, HeldSpacePage, HoldingFile, InheritedMember,
+    InodeImage, NameDifference, RecordEntries, RecordedEntry, ReleaseSnapshot, ScheduleSnapshots,
+    ScheduleThinned, SnapshotUpdate, StoreDigests, UpdateSnapshot,
 };
 pub use sorted::{NameScope, SortedEntry, SortedListing, SortedPage};
 pub use totals::{

@@ -10,7 +10,7 @@ use crate::snapshot::{
     SnapshotSchedule, ThinnedSchedule,
 };
 use crate::tree::TreeSums;
-use crate::{Attributes, FileTime, InodeId, Name, Xattr};
+use crate::{Attributes, FileTime, InodeId, Name, Time, Xattr};
 
 /// Adds an unfinished snapshot to the catalog of a directory. An expired one gives way.
 ///
@@ -114,6 +114,24 @@ pub struct FreezeInodes {
     pub departed: Vec<InodeId>,
 }
 
+/// Like [`FreezeInodes`], and also removes dirty rows that the snapshot has read (ADR 135). It
+/// needs [`DIRTY_NAMES`](crate::DIRTY_NAMES).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FreezeAndClean {
+    pub freeze: FreezeInodes,
+    pub rows: DirtyRows,
+}
+
+/// The rows of a [`DirtyPage`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DirtyRows {
+    /// Where the page begins.
+    #[serde(with = "serde_bytes")]
+    pub from: Vec<u8>,
+    /// The log time of the pinned state. Later rows stay.
+    pub until: Time,
+}
+
 /// Records how frozen directories differ from their last snapshots. Refused like [`FreezeInodes`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordEntries {
@@ -174,6 +192,65 @@ pub enum CaptureQuery {
         /// The `next` of the previous page.
         after: Option<DirectoryCursor>,
     },
+    /// The members that may have changed since the previous snapshot. This query and the following
+    /// ones need [`DIRTY_NAMES`](crate::DIRTY_NAMES). → `Dirty`
+    Dirty {
+        snapshot: SnapshotId,
+        /// The `next` of the previous page, or nothing.
+        #[serde(with = "serde_bytes")]
+        from: Vec<u8>,
+    },
+    /// Describes frozen inodes that the snapshot inherits. → `Members`
+    Members {
+        snapshot: SnapshotId,
+        inodes: Vec<InodeId>,
+    },
+    /// Like `Differences`, for some names of an inherited directory. The sums say by how much its
+    /// files have grown, modulo 2^n. → `Differences`
+    Changes {
+        dir: InodeId,
+        after: Option<DirectoryCursor>,
+        scope: ComparedNames,
+    },
+}
+
+/// The names of a directory that a snapshot compares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ComparedNames {
+    /// Those that may have changed since the previous snapshot.
+    Dirty,
+    All,
+    /// The directory has left the tree, so all its entries count as gone.
+    Departed,
+}
+
+/// A part of what has changed in a tree on one shard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DirtyPage {
+    /// The members that have changed, and the directories in which a name has.
+    pub members: Vec<InheritedMember>,
+    /// The rows to remove, if the page has any.
+    pub rows: Option<DirtyRows>,
+    /// False if the shard has members from before feature level 2, whose changes it does not know.
+    pub is_complete: bool,
+    /// The sums of the previous snapshot, if this shard has the catalog, and the new snapshot may
+    /// build on that one.
+    pub previous: Option<TreeSums>,
+    /// The `from` of the next page, if there is one.
+    #[serde(with = "serde_bytes")]
+    pub next: Option<Vec<u8>>,
+}
+
+/// A directory of the previous snapshot, or a file whose name is on another shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InheritedMember {
+    pub frozen: InodeId,
+    /// The inode that it is a copy of.
+    pub source: InodeId,
+    /// The frozen directory that names it. `None` if it is a file that may have several names.
+    pub parent: Option<InodeId>,
+    /// What each of its names has added to the sums of the snapshot.
+    pub sums: TreeSums,
 }
 
 /// Answers to a [`CaptureQuery`].
@@ -182,6 +259,8 @@ pub enum CaptureReply {
     /// The inodes, in the order of the query.
     Images(Vec<CapturedInode>),
     Differences(DirectoryDifferences),
+    Dirty(DirtyPage),
+    Members(Vec<InheritedMember>),
 }
 
 /// How a part of a directory differs from its frozen copy.
@@ -279,7 +358,7 @@ pub struct CapturedInode {
     pub image: InodeImage,
     /// The frozen copy that the snapshot inherits from its chain, or has made already.
     pub inherited: Option<InodeId>,
-    /// Whether that copy has these attributes and, if it is a directory, this parent.
+    /// Whether that copy has these attributes and, unless it has hard links, this parent.
     pub is_unchanged: bool,
 }
 

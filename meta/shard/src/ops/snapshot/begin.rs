@@ -6,7 +6,7 @@ use eggs_proto::snapshot::{
     SnapshotId, SnapshotIdentity, SnapshotInfo, SnapshotLineage, SnapshotOrigin, SnapshotStage,
 };
 use eggs_proto::tree::TreeSums;
-use eggs_proto::{InodeId, Name, Refusal};
+use eggs_proto::{DIRTY_NAMES, InodeId, Name, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
@@ -56,7 +56,7 @@ impl Operation for BeginSnapshot {
         if catalog.published().filter(is_peer).count() >= SNAPSHOTS_MAX {
             return Err(Refusal::TooManySnapshots.into());
         }
-        let root = next_root(state, &catalog)?;
+        let root = next_root(state, &catalog, origin)?;
         catalog.last_root = Some(root);
         let deadline = state.steady.plus_ms(RECORDING_MS);
         let (date, parent) = (state.now, catalog.newest);
@@ -85,8 +85,23 @@ impl Operation for BeginSnapshot {
 
 /// Continues the chain of the snapshot that began last, if that is complete and still there.
 /// Otherwise its recorder may still write, or the collector may be releasing its members.
-fn next_root(state: &mut ShardState<'_>, catalog: &SnapshotCatalog) -> Result<InodeId, Refusal> {
-    match catalog.published().next_back().map(|info| info.id.root) {
+///
+/// A snapshot takes over from its chain all that has no dirty row (ADR 135). So a chain from before
+/// feature level 2 ends. So does that of a client before the snapshot of an operator, because a
+/// hostile client could have forged it.
+fn next_root(
+    state: &mut ShardState<'_>,
+    catalog: &SnapshotCatalog,
+    origin: SnapshotOrigin,
+) -> OpResult<InodeId> {
+    let mut last = catalog.published().next_back();
+    if let Some(info) = last.filter(|_| state.level.permits(&DIRTY_NAMES)) {
+        let is_trusted = info.origin.is_privileged() || !origin.is_privileged();
+        if !is_trusted || !state.read().tracks_chain(info.id)? {
+            last = None;
+        }
+    }
+    match last.map(|info| info.id.root) {
         Some(last)
             if catalog.last_root == Some(last)
                 && last.chain_position() + 1 < CHAIN_LENGTH
@@ -94,6 +109,6 @@ fn next_root(state: &mut ShardState<'_>, catalog: &SnapshotCatalog) -> Result<In
         {
             Ok(last.at_position(last.chain_position() + 1))
         }
-        Some(_) | None => state.reserve_chain(),
+        Some(_) | None => Ok(state.reserve_chain()?),
     }
 }

@@ -4,7 +4,7 @@
 //! A new frozen directory begins with the entries of the previous copy. `RecordEntries` then says
 //! what differs.
 
-use eggs_proto::shard::{FreezeInodes, InodeImage};
+use eggs_proto::shard::{FreezeAndClean, FreezeInodes, InodeImage};
 use eggs_proto::snapshot::{DigestDetail, FROZEN_BATCH_MAX, SnapshotId};
 use eggs_proto::{
     ACL_MASK, InodeId, InvalidArgument, MODE_MASK, Refusal, SPECIAL_MASK, xattrs_fit,
@@ -38,6 +38,21 @@ impl Operation for FreezeInodes {
         inodes
             .map(|(parent, image)| add_member(state, snapshot, parent, image))
             .collect()
+    }
+}
+
+impl Operation for FreezeAndClean {
+    type Decision = ();
+    const CALLER: PeerRole = PeerRole::Client;
+    const GROWTH: Growth = Growth::Grows;
+
+    fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<Vec<InodeId>> {
+        // The rows of later changes would be lost.
+        if self.rows.until >= state.log_time {
+            return Err(Refusal::NoSnapshot.into());
+        }
+        state.clean_rows(self.freeze.snapshot.tree, &self.rows)?;
+        self.freeze.apply(state, ())
     }
 }
 
@@ -80,6 +95,7 @@ fn add_member(
         }
         Some(_) | None => {}
     }
+    state.track_member(snapshot.tree, parent, &image.attributes)?;
     let inherited = newest.filter(|copy| copy.range.contains(snapshot));
     if let Some(copy) = inherited {
         state.end_member(source, copy, snapshot);

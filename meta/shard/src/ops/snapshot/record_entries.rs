@@ -57,12 +57,16 @@ fn record_directory(
         }
         _ => false,
     };
+    let is_tracked = state.read().tracked_parent(series)?.is_some();
     for RecordedEntry { name, target, .. } in entries {
         let known = match are_new {
             true => None,
             false => state.read().last_entry(series, name, u64::MAX)?,
         };
         record_name(state, copy, name, known, target)?;
+        if is_tracked {
+            state.note_recorded_name(series, name, target)?;
+        }
     }
     Ok(())
 }

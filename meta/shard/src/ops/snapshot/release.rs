@@ -6,7 +6,7 @@
 use eggs_proto::Refusal;
 use eggs_proto::shard::{JobProgress, ReleaseSnapshot};
 
-use crate::keys::snapshot::CopySeries;
+use crate::keys::snapshot::{CopySeries, SnapshotSection};
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::snapshot::MemberRecord;
 use crate::result::OpResult;
@@ -30,18 +30,16 @@ impl Operation for ReleaseSnapshot {
         let members = state.read().members(range, ROWS_MAX)?;
         let (finished, mut budget) = (members.len() < ROWS_MAX, ROWS_MAX);
         for (source, member) in members {
+            let series = CopySeries { tree, source };
             if member.unswept.is_none() {
                 state.set_copy(range.first, source, None);
+                state.untrack_member(series)?;
             }
             let left = if source.is_directory() {
-                release_directory(
-                    state,
-                    (CopySeries { tree, source }, range.first.number()),
-                    member,
-                    &mut budget,
-                )?
+                release_directory(state, (series, range.first.number()), member, &mut budget)?
             } else {
                 state.release_frozen_file(member.frozen)?;
+                state.sweep_dirty(series, &mut 1)?; // a file has one row at most
                 None
             };
             state.set_member(range, source, left.as_ref());
@@ -49,11 +47,12 @@ impl Operation for ReleaseSnapshot {
                 return Ok(JobProgress { finished: false });
             }
         }
+        state.untrack_tree(tree)?;
         Ok(JobProgress { finished })
     }
 }
 
-/// Returns the member if a part of the directory's entries is still unchecked.
+/// Returns the member if some entries or dirty rows of the directory are still unchecked.
 fn release_directory(
     state: &mut ShardState<'_>,
     copy: (CopySeries, u64),
@@ -63,7 +62,14 @@ fn release_directory(
     if unswept.is_none() {
         state.set_frozen(frozen, None);
     }
-    let unswept = state.sweep_entries(copy, unswept, budget)?;
+    let dirty = copy.0.prefix(SnapshotSection::Dirty);
+    let mut unswept = match unswept {
+        Some(from) if from == dirty => None,
+        from => state.sweep_entries(copy, from, budget)?,
+    };
+    if unswept.is_none() && !state.sweep_dirty(copy.0, budget)? {
+        unswept = Some(dirty);
+    }
     Ok(unswept
         .is_some()
         .then_some(MemberRecord { frozen, unswept }))

@@ -378,16 +378,17 @@ fn directory_with_a_snapshot_cannot_be_removed() {
 }
 
 #[test]
-fn fsck_notices_the_loss_of_any_row_but_a_catalog() {
+fn fsck_notices_the_loss_of_each_row_that_a_snapshot_needs() {
     let mut bench = Bench::new();
     bench.create_big_file("big");
     bench.create_file("small");
     bench.snapshot("s");
     bench.purge("big");
     let keys = bench.snapshot_keys();
-    assert_eq!(keys.len(), 14);
-    // Without the last one, a release reads all entries, as in 0.3.0.
-    for key in &keys[1..13] {
+    assert_eq!(keys.len(), 18);
+    // Without the row on edges, a release reads all entries, as in 0.3.0. Finding a lost dirty row
+    // would take the comparison that these rows save.
+    for key in keys[1..13].iter().chain(&keys[14..16]) {
         let mut damaged = bench.store.clone();
         damaged.delete(SNAPSHOTS, key);
         let codes = [FindingCode::SnapshotDamaged, FindingCode::SnapshotIndex];

@@ -7,22 +7,23 @@ use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, StoreRead, from_bytes};
 use eggs_proto::shard::{
-    CaptureQuery, CaptureReply, CapturedInode, DirectoryCursor, DirectoryDifferences, EntryTarget,
-    InodeImage, NameDifference,
+    CaptureQuery, CaptureReply, CapturedInode, ComparedNames, DirectoryCursor,
+    DirectoryDifferences, EntryTarget, InodeImage, NameDifference,
 };
 use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotId};
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{Attributes, InodeId, InvalidArgument, Refusal, ShardId, Time};
 
+use super::dirty::{describe_members, read_dirty};
 use super::image_bytes;
 use super::listing::{continue_if, position_after};
 use crate::keys;
-use crate::keys::snapshot::{self as key, SnapshotSection};
+use crate::keys::snapshot::{self as key, CopySeries, SnapshotSection};
 use crate::queries::page::ReplyPage;
-use crate::records::snapshot::{EntryRecord, FrozenBody, FrozenRecord, is_unchanged};
+use crate::records::snapshot::{EntryRecord, FrozenBody, is_unchanged};
 use crate::records::{DentryRecord, InodeRecord};
 use crate::result::{OpResult, split_refusal};
-use crate::state::{FrozenDirectory, KeyRange, StateReader, visit_range};
+use crate::state::{ALL_NAMES, FrozenDirectory, KeyRange, StateReader, visit_range};
 
 /// Most dentries, and most frozen entries, that one page compares.
 const ROWS_MAX: usize = if cfg!(test) { 2 } else { FROZEN_BATCH_MAX };
@@ -58,6 +59,16 @@ pub fn answer_capture(
                 )
             })
             .map(CaptureReply::Differences),
+        CaptureQuery::Dirty { snapshot, from } => {
+            read_dirty(pinned, *snapshot, from).map(CaptureReply::Dirty)
+        }
+        CaptureQuery::Members { snapshot, inodes } => {
+            describe_members(pinned, *snapshot, inodes).map(CaptureReply::Members)
+        }
+        CaptureQuery::Changes { dir, after, scope } => {
+            read_changes([pinned, current], *dir, after.as_ref(), *scope)
+                .map(CaptureReply::Differences)
+        }
     })
 }
 
@@ -101,24 +112,29 @@ fn compare_inode(
     current: StateReader<'_>,
     snapshot: SnapshotId,
     dir: InodeId,
-    image: InodeImage,
+    mut image: InodeImage,
 ) -> OpResult<CapturedInode> {
     let copy = current.newest_copy(snapshot.tree, image.attributes.inode)?;
     let frozen = copy
         .filter(|it| it.range.contains(snapshot))
         .map(|it| it.frozen);
-    let is_same = |record: FrozenRecord| {
-        let has_moved = matches!(record.body, FrozenBody::Directory { parent, .. } if parent.at_position(snapshot.number()) != dir);
-        !has_moved
-            && is_unchanged(&record.image.attributes, &image.attributes)
-            && record.image.xattrs == image.xattrs
-    };
+    let (tree, source) = (snapshot.tree, image.attributes.inode);
+    let mut is_same = false;
+    if let Some(record) = frozen.map(|it| current.frozen(it)).transpose()? {
+        let parent = match record.body {
+            FrozenBody::Directory { parent, .. } => Some(parent),
+            FrozenBody::File { .. } if image.attributes.links != 1 => None,
+            FrozenBody::File { .. } => current.tracked_parent(CopySeries { tree, source })?,
+        };
+        if is_unchanged(&record.image.attributes, &image.attributes) {
+            image.attributes = record.image.attributes; // the sums count what the snapshot shows
+            is_same = parent.is_none_or(|it| it.at_position(snapshot.number()) == dir)
+                && record.image.xattrs == image.xattrs;
+        }
+    }
     Ok(CapturedInode {
         inherited: frozen.map(|it| it.at_position(snapshot.number())),
-        is_unchanged: frozen
-            .map(|it| current.frozen(it))
-            .transpose()?
-            .is_some_and(is_same),
+        is_unchanged: is_same,
         image,
     })
 }
@@ -184,7 +200,67 @@ fn compare_directory(
     copy: Option<(StateReader<'_>, FrozenDirectory)>,
     after: Option<&DirectoryCursor>,
 ) -> OpResult<DirectoryDifferences> {
-    let NameWindow { names, mut end } = read_window(pinned, dir, copy, &position_after(after))?;
+    let window = read_window(pinned, Some(dir), copy, &position_after(after))?;
+    Ok(compare_window(pinned, window)?.0)
+}
+
+/// Answers `Changes`.
+fn read_changes(
+    [pinned, current]: [StateReader<'_>; 2],
+    id: InodeId,
+    after: Option<&DirectoryCursor>,
+    scope: ComparedNames,
+) -> OpResult<DirectoryDifferences> {
+    let (copy, from) = (find_copy(current, id)?, position_after(after));
+    let all_names = copy.series.bound(SnapshotSection::Dirty, ALL_NAMES);
+    let dir = (scope != ComparedNames::Departed).then_some(copy.series.source);
+    let window = match scope {
+        ComparedNames::Dirty if pinned.store.get(keys::SNAPSHOTS, &all_names)?.is_none() => {
+            read_dirty_window([pinned, current], copy, &from)?
+        }
+        ComparedNames::Dirty | ComparedNames::All | ComparedNames::Departed => {
+            read_window(pinned, dir, Some((current, copy)), &from)?
+        }
+    };
+    let (mut page, recorded) = compare_window(pinned, window)?;
+    page.sums = page.sums.minus(recorded);
+    (page.entries).retain(|it| dir.is_some() || it.recorded.is_some());
+    Ok(page)
+}
+
+fn read_dirty_window(
+    [pinned, current]: [StateReader<'_>; 2],
+    copy: FrozenDirectory,
+    from: &[u8],
+) -> Result<NameWindow, Fault> {
+    let (series, from) = (copy.series, from.max(ALL_NAMES));
+    let prefix = series.prefix(SnapshotSection::Dirty);
+    let range = KeyRange::with_prefix(keys::SNAPSHOTS, &prefix, [&prefix, from].concat());
+    let position_of = |row: &[u8], _: &[u8]| Ok(key::parse_inodes::<2>(row)?.1.to_vec());
+    let positions = range.read_rows(pinned.store, ROWS_MAX, position_of)?;
+    let end = positions.get(ROWS_MAX - 1).cloned();
+    let pair_at = |position: Vec<u8>| {
+        let (_, name) = key::parse_hashed(&position)?;
+        let entry = current.last_entry(series, &name, copy.number)?;
+        Ok(NamePair {
+            position,
+            dentry: pinned.dentry(series.source, &name)?,
+            entry: entry.and_then(|it| Some(copy.select_entry(it)?.record)),
+        })
+    };
+    let names = positions
+        .into_iter()
+        .map(pair_at)
+        .collect::<Result<_, Fault>>()?;
+    Ok(NameWindow { names, end })
+}
+
+/// Also returns the sums of the files that the copy has among the names of the page.
+fn compare_window(
+    pinned: StateReader<'_>,
+    NameWindow { names, mut end }: NameWindow,
+) -> OpResult<(DirectoryDifferences, TreeSums)> {
+    let mut of_copy = TreeSums::default();
     let (mut page, mut sums) = (ReplyPage::new(FROZEN_BATCH_MAX as u32), TreeSums::default());
     // One seek usually shows that no file needs one for its extended attributes.
     let may_have_xattrs =
@@ -226,33 +302,39 @@ fn compare_directory(
             }
         }
         (sums, last) = (sums.plus(added), Some(position));
+        if let Some(recorded) = pair.entry.and_then(|it| it.source) {
+            of_copy = of_copy.plus(TreeSums::of_inode(&recorded));
+        }
     }
     let end = end.as_deref().map(key::parse_hashed).transpose()?;
-    Ok(DirectoryDifferences {
+    let page = DirectoryDifferences {
         entries: page.entries,
         sums,
         next: end.map(|(hash, name)| {
             let name = Some(name);
             DirectoryCursor { hash, name }
         }),
-    })
+    };
+    Ok((page, of_copy))
 }
 
+/// Without a directory, the window has only the entries of the copy.
 fn read_window(
     pinned: StateReader<'_>,
-    dir: InodeId,
+    dir: Option<InodeId>,
     copy: Option<(StateReader<'_>, FrozenDirectory)>,
     from: &[u8],
 ) -> Result<NameWindow, Fault> {
     let (mut dentries, mut end) = (Vec::<(Vec<u8>, DentryRecord)>::new(), None);
-    let prefix = keys::inode(dir);
-    let range = KeyRange::with_prefix(keys::DENTRIES, &prefix, [&prefix, from].concat());
-    visit_range::<Fault>(pinned.store, &range, |key, value| {
-        let position = key.get(prefix.len()..).unwrap_or_default();
-        dentries.push((position.to_vec(), from_bytes(value)?));
-        end = (dentries.len() == ROWS_MAX).then(|| position.to_vec());
-        Ok(continue_if(end.is_none()))
-    })?;
+    if let Some(prefix) = dir.map(keys::inode) {
+        let range = KeyRange::with_prefix(keys::DENTRIES, &prefix, [&prefix, from].concat());
+        visit_range::<Fault>(pinned.store, &range, |key, value| {
+            let position = key.get(prefix.len()..).unwrap_or_default();
+            dentries.push((position.to_vec(), from_bytes(value)?));
+            end = (dentries.len() == ROWS_MAX).then(|| position.to_vec());
+            Ok(continue_if(end.is_none()))
+        })?;
+    }
     let (mut names, mut count) = (Vec::with_capacity(dentries.len()), 0);
     let mut dentries = dentries.into_iter().map(NamePair::only_dentry).peekable();
     let Some((current, dir)) = copy else {
@@ -303,12 +385,11 @@ fn compare_name(
         Some(cached) => cached.to_attributes(inode),
         None => read_attributes(pinned, inode)?,
     };
-    let sums = TreeSums::of_inode(&attributes);
     let recorded = entry.and_then(|entry| entry.source);
-    if recorded.is_some_and(|recorded| is_unchanged(&recorded, &attributes)) {
-        return Ok((None, sums));
+    if let Some(recorded) = recorded.filter(|it| is_unchanged(it, &attributes)) {
+        return Ok((None, TreeSums::of_inode(&recorded)));
     }
-    let xattrs = Vec::new();
+    let (sums, xattrs) = (TreeSums::of_inode(&attributes), Vec::new());
     let image = Box::new(InodeImage { attributes, xattrs });
     Ok((Some(EntryTarget::File(image)), sums))
 }

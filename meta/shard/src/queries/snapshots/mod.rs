@@ -2,6 +2,7 @@
 
 pub(crate) mod capture;
 pub(crate) mod catalog;
+mod dirty;
 pub(crate) mod frozen;
 pub(crate) mod listing;
 pub(crate) mod visit;

@@ -97,7 +97,7 @@ impl StateReader<'_> {
             until: Some(series.bound(section, &key::after_position(to))),
             ..KeyRange::starting_at(SNAPSHOTS, series.bound(section, from))
         };
-        Ok(range.read_rows(self.store, 1, |_, _| Ok(()))?.is_empty())
+        Ok(!range.has_rows(self.store)?)
     }
 
     /// Passes the entries of a frozen directory to `visit` with their positions, in the order of a

@@ -3,6 +3,7 @@
 //! **Invariant:** a frozen inode exists only while a member or an entry of this shard refers to it.
 //! So the shard decides alone what it still needs.
 
+mod dirty;
 mod edges;
 mod entries;
 mod holds;
@@ -12,6 +13,7 @@ use eggs_machine::Fault;
 use eggs_proto::snapshot::{CHAIN_LENGTH, KeptPeriods, SnapshotCatalog, ThinnedSchedule};
 use eggs_proto::{InodeId, InodeKind, Refusal};
 
+pub(crate) use dirty::{ALL_NAMES, DIRTY_ROWS_MAX};
 pub(crate) use entries::{FoundEntry, FrozenDirectory, entry_keys};
 pub(crate) use holds::{held_sums, part_ranges};
 
