@@ -54,6 +54,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-meta-server",
         &[
+            "eggs-durable",
             "eggs-proto",
             "eggs-machine",
             "eggs-rpc",
