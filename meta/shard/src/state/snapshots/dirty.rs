@@ -173,15 +173,19 @@ impl ShardState<'_> {
     ) -> Result<(), Fault> {
         for Tracker { tree, .. } in self.read().trackers(source)? {
             let series = CopySeries { tree, source };
-            let is_recorded = || {
+            let position = series.hashed_position(name);
+            let row = series.bound(SnapshotSection::Dirty, &position);
+            // A name without a row is older than the last snapshot. Knowing that saves a seek.
+            let is_needed = || {
+                if exists || self.read().store.get(SNAPSHOTS, &row)?.is_none() {
+                    return Ok(true);
+                }
                 let last = self.read().last_entry(series, name, u64::MAX)?;
                 Ok::<_, Fault>(last.is_some_and(|it| it.record.end.is_none()))
             };
-            let position = series.hashed_position(name);
-            if exists || is_recorded()? {
-                self.put_dirty(series, &position);
-            } else {
-                (self.store).delete(SNAPSHOTS, &series.bound(SnapshotSection::Dirty, &position));
+            match is_needed()? {
+                true => self.put_dirty(series, &position),
+                false => self.store.delete(SNAPSHOTS, &row),
             }
         }
         Ok(())
