@@ -93,7 +93,7 @@ for part in "$@"; do
         for tool in fmt clippy; do
             cargo "$tool" --version >/dev/null 2>&1 || components="$components $tool"
         done
-        need_crate cargo-nextest 0.9.143
+        need_crate cargo-nextest 0.9.155
         ;;
     fault-test)
         need_crate pjdfstest 0.2.2
@@ -265,7 +265,7 @@ for part in "$@"; do
 done
 
 if ! command -v cargo >/dev/null 2>&1; then
-    echo "cargo is missing: install Rust 1.95 or newer (rustup.rs)" >&2
+    echo "cargo is missing: install Rust 1.100 or newer (rustup.rs)" >&2
     exit 1
 fi
 

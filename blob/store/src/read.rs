@@ -213,6 +213,6 @@ fn join_pages(parts: Vec<BlockPages>) -> BlockPages {
 }
 
 pub(crate) fn parse_checksums(sums: &[u8]) -> Vec<Checksum> {
-    let sums = sums.chunks_exact(SUM_BYTES);
+    let sums = sums.as_chunks::<SUM_BYTES>().0.iter();
     sums.map(|sum| Checksum(le_u64(sum, 0))).collect()
 }

@@ -40,6 +40,9 @@ mod stored_block;
 mod wait;
 pub mod workload;
 
+// `Cargo.toml` says why these are dependencies.
+use {expect_test as _, indicatif as _};
+
 pub use background_load::{BackgroundLoad, check_moved};
 pub use browser::HeadlessBrowser;
 pub use chaos::{

@@ -5,8 +5,12 @@ use std::process::Command;
 fn simulate(arguments: &[&str]) -> String {
     // The shell around rustc drops the variable with this path, because its name has hyphens.
     let test = std::env::current_exe().expect("the test has a path");
-    let mut simulator = Command::new(test.with_file_name("../eggs-mount-sim"));
-    let output = simulator.args(arguments).output().expect("it is built");
+    let mut places = test.ancestors().map(|dir| dir.join("eggs-mount-sim"));
+    let program = places.find(|path| path.is_file()).expect("it is built");
+    let output = Command::new(program)
+        .args(arguments)
+        .output()
+        .expect("it starts");
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(
         output.status.success(),

@@ -282,7 +282,7 @@ mod tests {
             cache.learn_answer(&taken, Ok(&found(root)));
             cache.learn_answer(&free, Err(&Refusal::NotFound));
             let expected = [Ok(found(root)), Err(Refusal::NotFound)];
-            let expected = expected.map(|answer| Some(answer).filter(|_| dir == root));
+            let expected = expected.map(|answer| (dir == root).then_some(answer));
             assert_eq!([taken, free].map(|it| cache.find_answer(&it)), expected);
         }
     }

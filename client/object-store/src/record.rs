@@ -145,7 +145,7 @@ pub(crate) fn decode_parts(bytes: &[u8], count: u32, size: u64) -> Option<Vec<Pa
 }
 
 fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("numbers and bytes can be encoded")
+    postcard::to_vec(value).expect("numbers and bytes can be encoded")
 }
 
 #[cfg(test)]

@@ -13,9 +13,7 @@ use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
 
 use crate::access_file::{self, AccessEntry, AccessFile, AccessFileError};
-use crate::request_rules::{
-    AccessLevel, access_level, refuse_outdated, refuse_unknown, refuse_unsigned,
-};
+use crate::request_rules::{AccessLevel, access_level, refuse_unknown};
 
 /// Time between two reads of the file with the keys.
 const RELOAD: Duration = Duration::from_secs(2);
@@ -201,10 +199,6 @@ impl S3Access for AccessGate {
         let bucket = context.s3_path().get_bucket_name();
         let level = access_level(operation, query);
         self.keys().check_access(id, bucket, level)?;
-        refuse_outdated(context.headers(), time::OffsetDateTime::now_utc())?;
-        if level == AccessLevel::Write {
-            refuse_unsigned(query, context.headers())?;
-        }
         refuse_unknown(operation, query, context.headers())
     }
 }

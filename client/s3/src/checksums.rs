@@ -30,7 +30,7 @@ pub const KINDS: [ChecksumKind; 5] = [
 /// The checksums in a request, in base64 and in the order of [`KINDS`].
 pub type SentChecksums = [Option<String>; 5];
 
-/// Builds an output whose five fields for checksums come from a [`Checksum`].
+/// Builds an output whose fields for the checksums of [`KINDS`] come from a [`Checksum`].
 macro_rules! with_checksum {
     ($sums:expr, $output:ident { $($fields:tt)* }) => {
         $output {
@@ -39,6 +39,11 @@ macro_rules! with_checksum {
             checksum_crc64nvme: $sums.checksum_crc64nvme,
             checksum_sha1: $sums.checksum_sha1,
             checksum_sha256: $sums.checksum_sha256,
+            checksum_md5: None,
+            checksum_sha512: None,
+            checksum_xxhash3: None,
+            checksum_xxhash64: None,
+            checksum_xxhash128: None,
             $($fields)*
         }
     };
@@ -115,6 +120,7 @@ pub fn to_fields(checksum: Option<&ObjectChecksum>, parts: u32) -> Checksum {
         checksum_sha1: field(ChecksumKind::Sha1),
         checksum_sha256: field(ChecksumKind::Sha256),
         checksum_type: checksum.map(|checksum| type_of(checksum.method)),
+        ..Checksum::default()
     }
 }
 
@@ -161,6 +167,7 @@ impl ContentHasher {
             crc64nvme: has(ChecksumKind::Crc64Nvme).then(Crc64Nvme::new),
             sha1: has(ChecksumKind::Sha1).then(Sha1::new),
             sha256: has(ChecksumKind::Sha256).then(Sha256::new),
+            ..ChecksumHasher::default()
         };
         let md5 = Md5::new();
         Self { md5, sums }

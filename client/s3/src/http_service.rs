@@ -1,5 +1,6 @@
 //! What happens around s3s: trace ids, CORS, and the parts of requests and errors that it lacks.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_trace::TraceContext;
@@ -12,9 +13,11 @@ use hyper::header::{
 };
 use hyper::service::Service;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
-use s3s::service::S3Service;
+use s3s::config::{S3Config, StaticConfigProvider};
+use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{Body, HttpError, S3Error, S3ErrorCode, S3Result, s3_error as answer};
 
+use crate::access_keys::AccessGate;
 use crate::checked_body::SentDocument;
 use crate::checksums::{ContentHasher, KINDS};
 use crate::cors::{CORS_SETTING, CorsRule, CrossOrigin};
@@ -23,6 +26,11 @@ use crate::request_rules::query_parameters;
 use crate::s3_errors::ERROR_FIELD;
 use crate::timed_body::limit_pauses;
 
+/// Largest body that is no object, in bytes: the list of 10,000 parts that completes an upload
+/// takes 2 MiB.
+const XML_BYTES_MAX: usize = 4 << 20;
+/// Most bytes of an HTML form that are read before it is refused.
+const FORM_BYTES_MAX: usize = 4 << 10;
 /// How long a client may pause within a body.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The query parameters of changes whose body is an XML document.
@@ -42,9 +50,31 @@ const SIGNATURE: [&str; 8] = [
 /// Answers the requests of a connection.
 #[derive(Clone)]
 pub struct HttpService {
-    pub s3: S3Service,
+    s3: S3Service,
     /// The buckets, for their CORS rules.
-    pub objects: ObjectService,
+    objects: ObjectService,
+    gate: AccessGate,
+}
+
+/// s3s refuses each header `x-amz-*` that the signature does not name, except `from_query`.
+fn build_s3(objects: &ObjectService, gate: &AccessGate, from_query: Vec<String>) -> S3Service {
+    let mut config = S3Config::default();
+    config.unsigned_amz_header_allowlist = from_query;
+    // boto3 presigns URLs with this version by default.
+    config.enable_sig_v2 = true;
+    config.xml_max_body_size = XML_BYTES_MAX;
+    config.put_object_max_size = None;
+    config.normalize_content_length = false;
+    // Method and query decide the operation, as `has_document` assumes.
+    config.operation_id_routing = false;
+    // s3s gathers HTML forms in memory before it asks for a signature: the server takes none.
+    config.post_object_max_file_size = 0;
+    config.form_max_fields_size = FORM_BYTES_MAX;
+    let mut service = S3ServiceBuilder::new(objects.clone());
+    service.set_auth(gate.clone());
+    service.set_access(gate.clone());
+    service.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
+    service.build()
 }
 
 impl Service<Request<Incoming>> for HttpService {
@@ -64,16 +94,24 @@ impl Service<Request<Incoming>> for HttpService {
 }
 
 impl HttpService {
-    async fn answer_request(self, request: Request<Body>) -> Result<Response<Body>, HttpError> {
+    pub fn new(objects: ObjectService, gate: AccessGate) -> Self {
+        let s3 = build_s3(&objects, &gate, Vec::new());
+        Self { s3, objects, gate }
+    }
+
+    async fn answer_request(mut self, request: Request<Body>) -> Result<Response<Body>, HttpError> {
         let (mut head, body) = request.into_parts();
         let skips_continue = head.headers.contains_key(EXPECT) && body.is_end_stream();
         let permission = self.cross_origin(&head).await;
         let mut answer = if head.method == Method::OPTIONS {
             let answer = answer_preflight(&head.headers, permission.is_some());
             let answer = answer.or_else(S3Error::to_http_response);
-            answer.map_err(|error| HttpError::new(Box::new(error)))?
+            answer.map_err(|error| HttpError::from_std_error(Box::new(error)))?
         } else {
-            copy_parameters(head.uri.query(), &mut head.headers);
+            let from_query = copy_parameters(head.uri.query(), &mut head.headers);
+            if !from_query.is_empty() {
+                self.s3 = build_s3(&self.objects, &self.gate, from_query);
+            }
             let has_attributes =
                 query_parameters(head.uri.query()).any(|(name, _)| name == "attributes");
             let serve = |mut body| {
@@ -155,7 +193,9 @@ fn unquote_etag(body: Body) -> Body {
 }
 
 /// A presigned URL may have headers such as `x-amz-meta-*` in its query, where s3s does not look.
-fn copy_parameters(query: Option<&str>, headers: &mut HeaderMap) {
+/// Returns the headers that have just the value from the query, which the signature covers.
+fn copy_parameters(query: Option<&str>, headers: &mut HeaderMap) -> Vec<String> {
+    let mut from_query = Vec::new();
     for (name, value) in query_parameters(query) {
         let name = name.to_ascii_lowercase();
         let Some(short) = name.strip_prefix("x-amz-") else {
@@ -171,9 +211,13 @@ fn copy_parameters(query: Option<&str>, headers: &mut HeaderMap) {
         }
         let value = HeaderValue::from_bytes(value.as_bytes());
         if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), value) {
-            headers.entry(name).or_insert(value);
+            headers.entry(&name).or_insert_with(|| value.clone());
+            if headers.get_all(&name).iter().eq([&value]) {
+                from_query.push(name.to_string());
+            }
         }
     }
+    from_query
 }
 
 /// A document in signed chunks is not hashed: its bytes are not those that the sums are about.
@@ -227,8 +271,10 @@ mod tests {
     fn a_presigned_url_brings_its_headers() {
         let query = "X-Amz-Date=1&x-amz-meta-a=b%20c&x-amz-checksum-crc32=AAAAAA%3D%3D&other=1";
         let mut headers = HeaderMap::new();
-        copy_parameters(Some(query), &mut headers);
+        assert_eq!(copy_parameters(Some(query), &mut headers), ["x-amz-meta-a"]);
         assert_eq!(headers.len(), 1);
         assert_eq!(headers["x-amz-meta-a"], "b c");
+        headers.append("x-amz-meta-a", HeaderValue::from_static("other"));
+        assert!(copy_parameters(Some(query), &mut headers).is_empty());
     }
 }

@@ -35,8 +35,6 @@ use eggs_object_store::{ObjectOwner, ObjectTree};
 use eggs_obs::http::{HttpLimits, HttpServer, routes};
 use eggs_obs::{Health, Metrics};
 use eggs_rpc::HttpsAcceptor;
-use s3s::config::{S3Config, StaticConfigProvider};
-use s3s::service::S3ServiceBuilder;
 use tokio_util::sync::CancellationToken;
 
 use access_keys::AccessGate;
@@ -46,13 +44,6 @@ use object_service::ObjectService;
 
 // What is shipped has no deliberate bugs.
 const _: () = assert!(!eggs_client::BUGS);
-
-/// Largest body that is no object, in bytes: the list of 10,000 parts that completes an upload
-/// takes 2 MiB.
-const XML_BYTES_MAX: usize = 4 << 20;
-
-/// Most bytes of an HTML form that are read before it is refused.
-const FORM_BYTES_MAX: usize = 4 << 10;
 
 #[cfg(feature = "jemalloc")]
 #[global_allocator]
@@ -105,19 +96,9 @@ async fn serve(arguments: Arguments, stop: CancellationToken) -> anyhow::Result<
     tokio::spawn(expiry::expire_uploads(tree.clone(), arguments.keep_uploads));
 
     let objects = ObjectService::new(tree, gate.clone());
-    let mut service = S3ServiceBuilder::new(objects.clone());
-    service.set_auth(gate.clone());
-    service.set_access(gate);
-    let mut config = S3Config::default();
-    config.xml_max_body_size = XML_BYTES_MAX;
-    // s3s gathers HTML forms in memory before it asks for a signature: the server takes none.
-    config.post_object_max_file_size = 0;
-    config.form_max_fields_size = FORM_BYTES_MAX;
-    service.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
     health.set_ready();
     tracing::info!(address = %server.local_addr(), root = arguments.root, "serving S3");
-    let s3 = service.build();
-    let service = HttpService { s3, objects };
+    let service = HttpService::new(objects, gate);
     server.run_service(service, limits, stop).await;
     Ok(())
 }

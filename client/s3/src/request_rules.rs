@@ -4,13 +4,8 @@
 //! "done" for a request that was not carried out: to s3s, `PUT /bucket/key?renameObject` stores an
 //! empty object. So the server refuses a change that has anything unknown in it.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use hyper::HeaderMap;
-use hyper::header::{AUTHORIZATION, DATE};
 use s3s::{S3Result, s3_error as answer};
-use time::format_description::well_known::Rfc2822;
-use time::{Duration, OffsetDateTime};
 
 /// Who may call an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,8 +77,6 @@ const OPERATIONS: [(&str, AccessLevel, &str); 37] = [
         "uploadId partNumber x-amz-copy-source-range",
     ),
 ];
-/// Most time between the date of a signature and its arrival, as at Amazon.
-const SKEW_MAX: Duration = Duration::minutes(15);
 /// Query parameters of signatures, and the name of the operation, which some SDKs add.
 const SIGNING: &str = "x-id AWSAccessKeyId Expires Signature content-md5 content-type";
 /// Query parameters that clients send with an empty value in reads.
@@ -185,63 +178,6 @@ pub fn refuse_unknown_elements(document: &[u8]) -> S3Result<()> {
     }
 }
 
-/// The text of a header; empty if it is missing or no text.
-fn header_text(headers: &HeaderMap, name: impl hyper::header::AsHeaderName) -> &str {
-    headers
-        .get(name)
-        .and_then(|value| value.to_str().ok())
-        .unwrap_or_default()
-}
-
-/// Refuses a signature of version 2 in the headers unless its date is within 15 minutes of `now`.
-pub fn refuse_outdated(headers: &HeaderMap, now: OffsetDateTime) -> S3Result<()> {
-    if !header_text(headers, AUTHORIZATION).starts_with("AWS ") {
-        return Ok(());
-    }
-    let date = match headers.contains_key("x-amz-date") {
-        true => header_text(headers, "x-amz-date"),
-        false => header_text(headers, DATE),
-    };
-    match OffsetDateTime::parse(date, &Rfc2822) {
-        Ok(date) if (date - now).abs() <= SKEW_MAX => Ok(()),
-        Ok(_) => Err(answer!(
-            RequestTimeTooSkewed,
-            "the date of the request is not within 15 minutes of the server's"
-        )),
-        Err(_) => Err(answer!(AccessDenied, "the request has no valid date")),
-    }
-}
-
-/// A signature permits one request. So each `x-amz-` header must be among the signed headers, or
-/// have the same value in the query. A signature of version 2 covers all such headers anyway.
-pub fn refuse_unsigned(query: Option<&str>, headers: &HeaderMap) -> S3Result<()> {
-    let in_url = query_parameters(query).filter(|(name, _)| name == "X-Amz-SignedHeaders");
-    let in_header = header_text(headers, AUTHORIZATION)
-        .split("SignedHeaders=")
-        .skip(1);
-    let in_header = in_header.filter_map(|rest| rest.split([',', ' ']).next());
-    // If a request has several lists, each of them must name the headers.
-    let mut lists = in_url
-        .map(|(_, list)| list)
-        .chain(in_header.map(Into::into));
-    lists.try_for_each(|signed| refuse_unlisted(&signed, query, headers))
-}
-
-fn refuse_unlisted(signed: &str, query: Option<&str>, headers: &HeaderMap) -> S3Result<()> {
-    let signed = signed.split(';').chain(["x-amz-content-sha256"]);
-    let signed: BTreeSet<_> = signed.collect();
-    let in_query = query_parameters(query).map(|(name, value)| (name.to_ascii_lowercase(), value));
-    let in_query: BTreeMap<_, _> = in_query.collect();
-    for (name, value) in headers {
-        let name = name.as_str();
-        let is_in_query = in_query.get(name).is_some_and(|own| *value == **own);
-        if name.starts_with("x-amz-") && !signed.contains(name) && !is_in_query {
-            return Err(answer!(AccessDenied, "the header {name} is not signed"));
-        }
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -321,44 +257,6 @@ mod tests {
         let known = r#"<?xml version="1.0"?><Delete xmlns="x"><Object><Key/></Object></Delete>"#;
         assert!(refuse_unknown_elements(known.as_bytes()).is_ok());
         assert!(refuse_unknown_elements(b"<CreateBucketConfiguration><Tags>").is_err());
-    }
-
-    #[test]
-    fn presigned_url_permits_only_signed_headers() {
-        let header = ("x-amz-meta-a".parse().unwrap(), "1".parse().unwrap());
-        let headers = HeaderMap::from_iter([header]);
-        let is_taken = |rest| {
-            let query = format!("X-Amz-SignedHeaders=host{rest}");
-            refuse_unsigned(Some(&query), &headers).is_ok()
-        };
-        assert!(is_taken("%3Bx-amz-meta-a") && is_taken("&X-Amz-Meta-A=1"));
-        assert!(!is_taken("") && !is_taken("&x-amz-meta-a=2"));
-    }
-
-    fn signed_headers(authorization: &str, name: &str, value: &str) -> HeaderMap {
-        let other = (name.parse().unwrap(), value.parse().unwrap());
-        HeaderMap::from_iter([(AUTHORIZATION, authorization.parse().unwrap()), other])
-    }
-
-    #[test]
-    fn header_signature_permits_only_signed_headers() {
-        let is_taken = |list| {
-            let signature =
-                format!("AWS4-HMAC-SHA256 Credential=c, SignedHeaders={list}, Signature=s");
-            refuse_unsigned(None, &signed_headers(&signature, "x-amz-meta-a", "1")).is_ok()
-        };
-        assert!(is_taken("host;x-amz-meta-a") && !is_taken("host"));
-    }
-
-    #[test]
-    fn a_signature_of_version_2_expires() {
-        let now = OffsetDateTime::UNIX_EPOCH;
-        let is_taken =
-            |(name, date)| refuse_outdated(&signed_headers("AWS id:s", name, date), now).is_ok();
-        assert!(is_taken(("date", "Thu, 01 Jan 1970 00:15:00 GMT")));
-        assert!(is_taken(("x-amz-date", "Thu, 01 Jan 1970 01:00:00 +0100")));
-        assert!(!is_taken(("date", "Thu, 01 Jan 1970 00:15:01 GMT")));
-        assert!(!is_taken(("date", "")));
     }
 
     #[test]

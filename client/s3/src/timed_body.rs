@@ -50,7 +50,7 @@ pub async fn limit_pauses<F: Future<Output = Result<HttpResponse, HttpError>>>(
         "the body paused for too long: send it again"
     );
     let refusal = refusal.to_http_response();
-    refusal.map_err(|error| HttpError::new(Box::new(error)))
+    refusal.map_err(|error| HttpError::from_std_error(Box::new(error)))
 }
 
 impl hyper::body::Body for TimedBody {

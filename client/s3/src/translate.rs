@@ -28,7 +28,7 @@ pub struct ObjectHeaders {
     pub content_encoding: Option<String>,
     pub content_language: Option<String>,
     pub content_type: Option<String>,
-    pub expires: Option<Timestamp>,
+    pub expires: Option<String>,
     /// `x-amz-meta-*`
     pub metadata: Option<Metadata>,
 }
@@ -67,14 +67,14 @@ impl ObjectHeaders {
         let metadata = metadata.map(|(name, value)| (Attribute::Metadata(name.into()), value));
         ObjectProperties {
             attributes: named.chain(metadata).collect(),
-            expires: self.expires.as_ref().map(http_date),
+            expires: self.expires,
             tags,
         }
     }
 
     /// As a client is told them. Leaves out what a mount has stored and no header can hold.
     pub fn from_properties(properties: &ObjectProperties) -> Self {
-        let (attributes, expires) = (&properties.attributes, properties.expires.as_deref());
+        let (attributes, expires) = (&properties.attributes, properties.expires.clone());
         let text = |name| {
             let text = attributes.get(&name).map(|value| value.to_string());
             text.filter(|text| HeaderValue::try_from(text).is_ok())
@@ -91,8 +91,7 @@ impl ObjectHeaders {
             content_encoding: text(Attribute::ContentEncoding),
             content_language: text(Attribute::ContentLanguage),
             content_type: text(Attribute::ContentType).or(Some("binary/octet-stream".to_owned())),
-            expires: expires
-                .and_then(|date| Timestamp::parse(TimestampFormat::HttpDate, date).ok()),
+            expires: expires.filter(|text| HeaderValue::try_from(text).is_ok()),
             metadata: Some(metadata.collect()),
         }
     }

@@ -19,7 +19,7 @@ if [ "$1" = install ]; then
         echo "$wanted" >"$tools/installed"
     fi
     [ -x "$tools/bin/s3s-e2e" ] ||
-        (cd / && env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 cargo install -q --debug --locked --root "$tools" s3s-e2e@0.14.1)
+        (cd / && env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 cargo install -q --debug --locked --root "$tools" s3s-e2e@0.17.0)
     exit
 fi
 
@@ -61,8 +61,8 @@ duckdb.sql(f"""CREATE SECRET (TYPE s3, KEY_ID 'test', SECRET '{os.environ["AWS_S
                               ENDPOINT '127.0.0.1:9000', USE_SSL false, URL_STYLE 'path')""")
 duckdb.sql("COPY (SELECT range AS n, range % 3 AS part FROM range(3000000)) TO 's3://duck/t' (FORMAT parquet, PARTITION_BY part)")
 for root in ("s3:/", os.environ["EGGS_MOUNT"]):
-    found = duckdb.sql(f"SELECT sum(n) FROM '{root}/duck/t/*/*.parquet' WHERE part = 1").fetchone()
-    assert found == (sum(range(1, 3000000, 3)),), found
+    found = duckdb.sql(f"SELECT sum(n) FROM '{root}/duck/t/*/*.parquet' WHERE part = 1").fetchall()
+    assert found == [(sum(range(1, 3000000, 3)),)], found
 PYTHON
 echo "ok: DuckDB"
 

@@ -30,7 +30,7 @@ impl PackedList {
 }
 
 pub(crate) fn append_number(packed: Vec<u8>, number: u64) -> Vec<u8> {
-    postcard::to_extend(&number, packed).expect("a vector can grow")
+    postcard::serialize_with_flavor(&number, packed).expect("a vector can grow")
 }
 
 pub(crate) fn take_number(packed: &mut &[u8]) -> u64 {

@@ -10,13 +10,13 @@ const INLINE: usize = 40;
 /// A table and a key in it, ordered by table, then by key. One byte string holds both, so a
 /// comparison is a single operation without indirection.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Row(SmallVec<[u8; INLINE]>);
+pub struct Row(SmallVec<u8, INLINE>);
 
 impl Row {
     pub fn new(table: Table, key: &[u8]) -> Self {
         let mut bytes = SmallVec::with_capacity(1 + key.len());
         bytes.push(table.0);
-        bytes.extend_from_slice(key);
+        bytes.extend_from_slice_copy(key);
         Self(bytes)
     }
 

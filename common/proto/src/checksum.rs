@@ -33,7 +33,7 @@ impl Checksum {
     /// incomplete last page.
     pub fn of_pages(block: BlockId, first: u32, bytes: &[u8]) -> impl Iterator<Item = Self> {
         // No block has more pages than fit in a u32. Larger numbers would only give other seeds.
-        let pages = bytes.chunks_exact(PAGE_BYTES).enumerate();
+        let pages = bytes.as_chunks::<PAGE_BYTES>().0.iter().enumerate();
         pages.map(move |(at, page)| Self::of_page(block, first.wrapping_add(at as u32), page))
     }
 }

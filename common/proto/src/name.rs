@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn a_bad_name_does_not_decode() {
-        let wire = postcard::to_stdvec(&serde_bytes::Bytes::new(b"..")).unwrap();
+        let wire = postcard::to_vec(&serde_bytes::Bytes::new(b"..")).unwrap();
         assert!(postcard::from_bytes::<Name>(&wire).is_err());
     }
 }

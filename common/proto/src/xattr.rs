@@ -124,7 +124,7 @@ mod tests {
             (b"a\0".to_vec(), BadXattrName::Nul),
             (vec![b'x'; 256], BadXattrName::TooLong),
         ] {
-            let wire = postcard::to_stdvec(&serde_bytes::Bytes::new(&bytes)).unwrap();
+            let wire = postcard::to_vec(&serde_bytes::Bytes::new(&bytes)).unwrap();
             assert!(postcard::from_bytes::<XattrName>(&wire).is_err());
             assert_eq!(XattrName::new(bytes), Err(why));
         }

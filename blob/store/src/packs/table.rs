@@ -80,7 +80,7 @@ pub(super) fn parse_entries(
     pack: u32,
     table: &[u8],
 ) -> impl Iterator<Item = Option<(BlockId, PackPlace)>> {
-    let numbered = (0..=u8::MAX).zip(table.chunks_exact(ENTRY_BYTES));
+    let numbered = (0..=u8::MAX).zip(table.as_chunks::<ENTRY_BYTES>().0);
     let used = numbered.filter(|(_, bytes)| bytes[..HEADER_BYTES] != [0; HEADER_BYTES]);
     used.map(move |(entry, bytes)| {
         let (page, pages) = (le_u64(&bytes[8..12], 0), le_u64(&bytes[12..16], 0));

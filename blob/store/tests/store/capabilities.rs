@@ -30,7 +30,7 @@ fn write_round_trips_and_is_idempotent() {
     let f = f.reopen();
     let read = f.disk.read(BLOCK, 1, 3).unwrap();
     assert_eq!(read.bytes, bytes[4096..4 * 4096]);
-    for (number, page) in read.bytes.chunks_exact(4096).enumerate() {
+    for (number, page) in read.bytes.chunks(4096).enumerate() {
         let expected = Checksum::of_page(BLOCK, number as u32 + 1, page);
         assert_eq!(read.checksums[number], expected);
     }

@@ -45,7 +45,7 @@ fn check_detects_any_flipped_bit_and_rewrite_repairs_the_block() {
     let read = f.disk.read(BLOCK, 0, 3).unwrap();
     let matches: Vec<_> = read
         .bytes
-        .chunks_exact(4096)
+        .chunks(4096)
         .zip(&read.checksums)
         .zip(0..)
         .map(|((page, sum), number)| Checksum::of_page(BLOCK, number, page) == *sum)

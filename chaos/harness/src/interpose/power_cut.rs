@@ -82,10 +82,7 @@ fn parse(notes: &[u8]) -> Result<WriteNotes<'_>> {
     // The last record may be incomplete. Its write never began.
     while let Some((note, after)) = rest.split_at_checked(NOTE_BYTES) {
         let at = (notes.len() - rest.len()) as u64;
-        let mut words = note.chunks_exact(8).map(|word| {
-            let word = word.try_into().expect("chunks of eight");
-            u64::from_ne_bytes(word)
-        });
+        let mut words = note.as_chunks().0.iter().copied().map(u64::from_ne_bytes);
         let mut next = || words.next().expect("six words in a note");
         let (kind, inode, born) = (next(), next(), next());
         let (offset, size_before, bytes) = (next(), next(), next());

@@ -142,7 +142,7 @@ impl PolicyReport {
 
     /// Adds the paths of the origins that are ancestors of `path`. Others keep only their inode.
     pub async fn name_origins(&mut self, client: &Client, path: &Path) {
-        for above in path.ancestors().skip(1).filter(|above| *above != "") {
+        for above in path.ancestors().skip(1).filter(|above| !above.is_empty()) {
             let found = client.resolve(above.as_os_str().as_bytes(), FollowLast::Yes);
             let inode = found.await.ok().map(|found| found.inode.to_string());
             for policy in &mut self.0 {

@@ -74,7 +74,7 @@ fn replace_bad_pages<'a>(
 ) {
     let places = pieces
         .iter_mut()
-        .flat_map(|piece| piece.chunks_exact_mut(PAGE_BYTES));
+        .flat_map(|piece| piece.as_chunks_mut::<PAGE_BYTES>().0);
     for (page, place) in range.pages().zip(places) {
         if bad.contains(&page) {
             place.copy_from_slice(find(page));

@@ -76,8 +76,7 @@ impl SpareDomains {
     /// Takes a spare place for the block at a position, if any remains.
     pub(super) fn take_spare(&self, index: u8) -> SpareDomain {
         let one_less = |left: usize| left.checked_sub(1);
-        let take = || match (self.left).fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less)
-        {
+        let take = || match (self.left).try_update(Ordering::Relaxed, Ordering::Relaxed, one_less) {
             Ok(_) => SpareDomain::Taken,
             Err(_) => SpareDomain::None,
         };

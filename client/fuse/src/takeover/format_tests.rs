@@ -51,7 +51,7 @@ fn draft() -> SavedDraft {
 }
 
 fn hash(value: &impl Serialize) -> u64 {
-    xxh64(&postcard::to_stdvec(value).unwrap(), 0)
+    xxh64(&postcard::to_vec(value).unwrap(), 0)
 }
 
 #[test]

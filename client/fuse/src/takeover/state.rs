@@ -76,7 +76,7 @@ impl StateFile {
     }
 
     pub(super) async fn save(&mut self, state: &MountState) -> FsResult<()> {
-        let bytes = postcard::to_stdvec(state).map_err(|_| Errno::INVAL)?;
+        let bytes = postcard::to_vec(state).map_err(|_| Errno::INVAL)?;
         let header = [STATE_FORMAT, self.end, bytes.len() as u64].map(u64::to_le_bytes);
         self.append(bytes.into()).await?;
         self.file.write(0, header.concat().into()).await

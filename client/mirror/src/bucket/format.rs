@@ -155,12 +155,11 @@ pub(super) struct SnapshotRecord {
 }
 
 pub(super) fn encode_value(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("memory takes any size")
+    postcard::to_vec(value).expect("memory takes any size")
 }
 
 pub(super) fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
-    rest.is_empty().then_some(value)
+    postcard::from_bytes_exact(bytes).ok()
 }
 
 impl StoredNode {

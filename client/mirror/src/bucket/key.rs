@@ -4,6 +4,11 @@
 //! keyed with a secret that derives from the identity. That proves who wrote the content, and keeps
 //! a reader of the bucket from testing for known files.
 
+#![expect(
+    deprecated,
+    reason = "age prefers post-quantum keys, but existing buckets and release 0.3.0 have X25519 keys"
+)]
+
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};

@@ -1,5 +1,7 @@
 //! The format of a bucket, and what damage and forgery lead to. The stores are in memory.
 
+#![expect(deprecated, reason = "as in the module `key`")]
+
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
 

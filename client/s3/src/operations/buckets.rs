@@ -44,7 +44,7 @@ impl S3Call {
         let buckets = found.into_iter().map(|(name, created)| Bucket {
             name: Some(name),
             creation_date: Some(timestamp(created)),
-            bucket_region: None,
+            ..Bucket::default()
         });
         Ok(ListBucketsOutput {
             buckets: Some(buckets.collect()),
@@ -61,8 +61,10 @@ impl S3Call {
             bucket,
             location,
             location_constraint,
+            tags,
         } = input.create_bucket_configuration.unwrap_or_default();
         refuse_feature(bucket.is_some() || location.is_some(), "a directory bucket")?;
+        refuse_feature(tags.is_some(), "tags of a new bucket")?;
         check_acl(input.acl.as_ref().map(BucketCannedACL::as_str))?;
         let region = location_constraint.map(|region| region.as_str().to_owned());
         let region = region.filter(|region| !matches!(region.as_str(), "" | "us-east-1"));
@@ -83,6 +85,7 @@ impl S3Call {
         }
         Ok(CreateBucketOutput {
             location: Some(format!("/{name}")),
+            bucket_arn: None,
         })
     }
 

@@ -71,7 +71,11 @@ macro_rules! read_operation {
                     content_range,
                     content_type: input.response_content_type.or(headers.content_type),
                     e_tag: Some(e_tag(&object)),
-                    expires: input.response_expires.or(headers.expires),
+                    expires: input
+                        .response_expires
+                        .as_ref()
+                        .map(http_date)
+                        .or(headers.expires),
                     last_modified: Some(last_modified(&object)),
                     metadata: headers.metadata,
                     parts_count: selected.parts,

@@ -252,6 +252,7 @@ def send(url, content, headers):
 def signatures():
     key = {"Bucket": "data", "Key": "signed"}
     assert send(signed("put_object", key), b"by url", {})[0] == 200
+    assert send(signed("put_object", key), b"more", {"x-amz-meta-unsigned": "1"})[0] == 403
     url = signed("get_object", key)
     with urllib.request.urlopen(url) as answer:
         assert answer.read() == b"by url"

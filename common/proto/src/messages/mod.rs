@@ -41,13 +41,10 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 pub fn encode_after<T: Serialize>(mut bytes: Vec<u8>, value: &T) -> Vec<u8> {
     // Most values fit: one allocation instead of one for each doubling from a byte.
     bytes.reserve(USUAL_BYTES);
-    postcard::to_extend(value, bytes).expect("our own types always have an encoding")
+    postcard::serialize_with_flavor(value, bytes).expect("our own types always have an encoding")
 }
 
 /// Reads a message or stored value; bytes left over are refused.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
-    match postcard::take_from_bytes(bytes) {
-        Ok((value, [])) => Ok(value),
-        Ok((_, _)) | Err(_) => Err(Malformed),
-    }
+    postcard::from_bytes_exact(bytes).map_err(|_| Malformed)
 }

@@ -5,8 +5,8 @@
 //! one (`docs/design/formats.md`).
 
 use bytes::Bytes;
-use eggs_proto::Time;
 use eggs_proto::image::StateKey;
+use eggs_proto::{Malformed, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::types::Proposal;
@@ -63,9 +63,9 @@ impl SystemEntry {
     }
 
     /// `None` if the proposal holds commands; an error if it is a malformed system entry.
-    pub(crate) fn decode(proposal: &Proposal) -> Option<Result<Self, postcard::Error>> {
+    pub(crate) fn decode(proposal: &Proposal) -> Option<Result<Self, Malformed>> {
         let body = proposal.0.strip_prefix(&SYSTEM_ENTRY_PREFIX[..])?;
-        Some(postcard::from_bytes(body))
+        Some(postcard::from_bytes(body).map_err(|_| Malformed))
     }
 }
 
@@ -86,7 +86,7 @@ mod tests {
             chunk: Bytes::from_static(b"rows"),
         };
         assert_eq!(SystemEntry::decode(&order.encode()), Some(Ok(order)));
-        let commands = postcard::to_stdvec(&Entry::default()).unwrap();
+        let commands = postcard::to_vec(&Entry::default()).unwrap();
         assert_eq!(SystemEntry::decode(&Proposal(commands.into())), None);
         let nonsense = [&SYSTEM_ENTRY_PREFIX[..], &[99]].concat();
         assert!(matches!(

@@ -42,7 +42,7 @@ fn hello() -> Vec<u8> {
         generation: None,
         program: "raw".into(),
     };
-    frame(MessageKind::Hello, 0, &postcard::to_stdvec(&hello).unwrap())
+    frame(MessageKind::Hello, 0, &postcard::to_vec(&hello).unwrap())
 }
 
 /// Returns a connection after a correct handshake. The test sends all further bytes itself.

@@ -127,16 +127,16 @@ impl ChangeGenerator {
     pub(super) fn attributes(&mut self) -> NewAttributes {
         NewAttributes {
             mode: self.below(0o20000) as u32,
-            mtime: Some(FileTime(-1)).filter(|_| self.below(2) == 0),
+            mtime: (self.below(2) == 0).then_some(FileTime(-1)),
             ..NEW
         }
     }
 
     pub(super) fn attribute_change(&mut self) -> AttributeChange {
         AttributeChange {
-            mode: Some(0o600).filter(|_| self.below(2) == 0),
-            mtime: Some(NewTime::At(FileTime(i64::MIN))).filter(|_| self.below(2) == 0),
-            atime: Some(NewTime::Now).filter(|_| self.below(2) == 0),
+            mode: (self.below(2) == 0).then_some(0o600),
+            mtime: (self.below(2) == 0).then_some(NewTime::At(FileTime(i64::MIN))),
+            atime: (self.below(2) == 0).then_some(NewTime::Now),
             ..AttributeChange::default()
         }
     }
@@ -517,7 +517,7 @@ impl ChangeGenerator {
             content,
             target,
             attributes: self.attributes(),
-            ctime: Some(FileTime(3)).filter(|_| self.below(2) == 0),
+            ctime: (self.below(2) == 0).then_some(FileTime(3)),
             quota: eggs_proto::QuotaRule::Strict,
         })
     }
@@ -643,7 +643,7 @@ impl ChangeGenerator {
 
     /// A decision that no correct leader makes.
     pub(super) fn decision(&mut self) -> LeaderDecision {
-        let disk = |n: u64| Some(DiskId(n % 20)).filter(|_| !n.is_multiple_of(7));
+        let disk = |n: u64| (!n.is_multiple_of(7)).then_some(DiskId(n % 20));
         let disks: Vec<_> = (0..self.below(8)).map(|_| disk(self.number())).collect();
         match self.below(8) {
             7 => LeaderDecision::Repair(RepairDisks {

@@ -114,7 +114,7 @@ impl ChangeGenerator {
         let terms = DraftTerms {
             owner: self.below(2),
             place: place.clone(),
-            replaces: Some(named).filter(|_| self.below(2) == 0),
+            replaces: (self.below(2) == 0).then_some(named),
             at_deadline: self.ending(),
         };
         let is_away = known
@@ -189,7 +189,7 @@ impl ChangeGenerator {
             return C::MarkDeleted(MarkDeleted {
                 dir,
                 name,
-                expected: Some(current.into()).filter(|_| self.below(3) == 0),
+                expected: (self.below(3) == 0).then_some(current.into()),
                 kind: [MarkerKind::Numbered, MarkerKind::Null][self.below(2) as usize],
             });
         }
@@ -248,7 +248,7 @@ impl ChangeGenerator {
                 }))
             }
             _ => ContentChange::Replace {
-                base: Some(base).filter(|_| self.below(2) == 0),
+                base: (self.below(2) == 0).then_some(base),
                 content: self.new_content(bench),
                 place,
                 keep: [KeepOld::Always, KeepOld::Sometimes][self.below(2) as usize],

@@ -338,7 +338,7 @@ impl ShardLeader {
         let mut recall = |owner, dir| {
             self.recalls.recall_owner(now, owner, change.ticket, &[dir]);
             let has_answered = self.recalls.has_answered(owner, change.ticket);
-            awaited = awaited.or(Some(owner).filter(|_| !has_answered));
+            awaited = awaited.or((!has_answered).then_some(owner));
             has_answered
         };
         let until = self.leases.recall_long(now, &change.turn, &mut recall);

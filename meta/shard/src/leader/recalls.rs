@@ -86,7 +86,7 @@ impl RecallTable {
         }
         known.wanted = known.wanted.max(ticket.0);
         for dir in directories {
-            let dir = Some(*dir).filter(|_| known.directories.len() < NAMED_MAX);
+            let dir = (known.directories.len() < NAMED_MAX).then_some(*dir);
             let highest = known.directories.entry(dir).or_default();
             *highest = ticket.0.max(*highest);
         }

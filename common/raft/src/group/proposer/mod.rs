@@ -100,7 +100,7 @@ impl Proposer {
     async fn write_batch(&self, mut batch: Vec<QueuedCommand>) {
         loop {
             let commands = batch.iter().map(|w| w.command.clone()).collect();
-            let entry = postcard::to_stdvec(&Entry { commands }).expect("entries always encode");
+            let entry = postcard::to_vec(&Entry { commands }).expect("entries always encode");
             let payload = Proposal(Bytes::from(entry));
             let error = match self.raft.client_write(payload).await {
                 Ok(response) => return answer_all(batch, response.data.0),

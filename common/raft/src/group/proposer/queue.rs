@@ -128,7 +128,7 @@ impl CommandQueue {
             }
             batch.push(next);
         }
-        state.cause = Some(cause).filter(|_| !state.waiting.is_empty());
+        state.cause = (!state.waiting.is_empty()).then_some(cause);
         state.is_running = !batch.is_empty();
         if state.is_running {
             LOG_COUNTERS.count_entry(cause, batch.len());

@@ -56,7 +56,7 @@ impl StateDb {
             last: codec::encode_log_id(last),
             members: codec::encode_membership(&applied.members),
         };
-        let note = postcard::to_stdvec(&note).expect("a note always encodes");
+        let note = postcard::to_vec(&note).expect("a note always encodes");
         let mut batch = WriteBatch::default();
         batch.put_cf(self.raft_family()?, group_key(group, INSTALLING), note);
         self.write_batch(batch)?;

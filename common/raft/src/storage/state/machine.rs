@@ -135,13 +135,13 @@ impl GroupMachine {
             EntryPayload::Blank => self.store_changes(Changes::default(), entry.log_id)?,
             EntryPayload::Normal(proposal) => {
                 // The log has checksums, so the entry is as its leader wrote it.
-                let newer = |_| Fault::Newer("an entry of the log".into());
+                let newer = || Fault::Newer("an entry of the log".into());
                 replies.0 = match SystemEntry::decode(proposal) {
                     Some(system) => {
-                        vec![self.apply_system_entry(entry.log_id, &system.map_err(newer)?)?]
+                        vec![self.apply_system_entry(entry.log_id, &system.map_err(|_| newer())?)?]
                     }
                     None => {
-                        let commands = postcard::from_bytes(&proposal.0).map_err(newer)?;
+                        let commands = postcard::from_bytes(&proposal.0).map_err(|_| newer())?;
                         let applied = self.apply_commands(&commands)?;
                         self.store_changes(applied.changes, entry.log_id)?;
                         applied.replies
@@ -220,7 +220,7 @@ impl GroupMachine {
             | SystemEntry::RestorePart { .. }
             | SystemEntry::RestoreEnd { .. } => {
                 let state = self.apply_restore(&mut batch, system)?;
-                postcard::to_stdvec(&state).expect("states always encode")
+                postcard::to_vec(&state).expect("states always encode")
             }
         };
         self.state
