@@ -162,7 +162,7 @@ pub(crate) async fn ageing_loop(client: &Client, args: &Args, work: &WorkControl
     wait_to_move(args, work).await;
     run_worker("move to HDD", async || {
         let file = PositionFile::new(&args.dir, "ageing");
-        let round = AgeingRound::new(client, &repairer, work);
+        let round = AgeingRound::new(&repairer, work);
         let (failure, searched) = round.move_due_files(&file, &mut memory, &mut usages).await;
         let rest = sleep((searched * AGEING_REST_FACTOR).min(AGEING_REST_MAX));
         (failure, rest.then(|()| wait_to_move(args, work)))

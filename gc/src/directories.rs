@@ -1,4 +1,4 @@
-//! A cache of directories during one pass, to find the effective retention policies and locks.
+//! A cache of directories during one pass, to find the effective policies and retention locks.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -6,19 +6,32 @@ use std::collections::BTreeMap;
 use eggs_client::ClientError;
 use eggs_proto::retention::RetentionLocks;
 use eggs_proto::shard::{DirectoryInfo, ShardQuery, ShardReply};
-use eggs_proto::{DEPTH_MAX, InodeId, PolicySet, Refusal, RetentionPolicy};
+use eggs_proto::{AgePolicy, DEPTH_MAX, InodeId, Policy, PolicySet, Refusal, RetentionPolicy};
 
-use crate::cluster::Cluster;
-use crate::shard_reader::unexpected_reply;
+use crate::shard_reader::{ShardReader, unexpected_reply};
 
 /// Most directories in the cache. Further ones are fetched each time.
 const KNOWN_MAX: usize = 100_000;
 
-/// The parent of a directory, and its own policy.
+/// The parent of a directory, and its own policies.
 #[derive(Clone, Copy, Debug)]
 struct Inheritance {
     parent: InodeId,
-    own: Option<RetentionPolicy>,
+    retention: Option<RetentionPolicy>,
+    age: Option<AgePolicy>,
+}
+
+impl Inheritance {
+    fn of_directory(info: &DirectoryInfo) -> Self {
+        Self {
+            parent: info.parent,
+            retention: RetentionPolicy::find_in(&info.policies),
+            age: info.policies.iter().find_map(|policy| match policy {
+                Policy::Age(age) => Some(*age),
+                _other => None,
+            }),
+        }
+    }
 }
 
 /// Cache of directories during one pass.
@@ -39,7 +52,7 @@ impl DirectoryCache {
     /// Fetches a directory; `None` if it does not exist.
     pub async fn fetch_directory(
         &self,
-        cluster: &impl Cluster,
+        cluster: &impl ShardReader,
         dir: InodeId,
     ) -> Result<Option<DirectoryInfo>, ClientError> {
         match cluster
@@ -49,9 +62,7 @@ impl DirectoryCache {
             Ok(ShardReply::Directory(info)) => {
                 let mut known = self.known.borrow_mut();
                 if known.len() < KNOWN_MAX {
-                    let own = RetentionPolicy::find_in(&info.policies);
-                    let parent = info.parent;
-                    known.insert(dir, Inheritance { parent, own });
+                    known.insert(dir, Inheritance::of_directory(&info));
                 }
                 Ok(Some(info))
             }
@@ -65,16 +76,35 @@ impl DirectoryCache {
     /// policy might protect the old versions. Nothing is collected then.
     pub async fn retention_policy(
         &self,
-        cluster: &impl Cluster,
+        cluster: &impl ShardReader,
         dir: InodeId,
     ) -> Result<RetentionPolicy, ClientError> {
-        let mut at = dir;
+        let found = self.find_policy(cluster, dir, |it| it.retention).await?;
+        Ok(found.unwrap_or_else(|| PolicySet::default().retention))
+    }
+
+    /// The effective policy `hdd` of a directory.
+    pub async fn age_policy(
+        &self,
+        cluster: &impl ShardReader,
+        dir: InodeId,
+    ) -> Result<AgePolicy, ClientError> {
+        let found = self.find_policy(cluster, dir, |it| it.age).await?;
+        Ok(found.unwrap_or_else(|| PolicySet::default().age))
+    }
+
+    /// The nearest policy of one kind, from a directory up to the root.
+    async fn find_policy<P>(
+        &self,
+        cluster: &impl ShardReader,
+        mut dir: InodeId,
+        own: impl Fn(Inheritance) -> Option<P>,
+    ) -> Result<Option<P>, ClientError> {
         for _ in 0..DEPTH_MAX {
-            let Inheritance { parent, own } = self.inheritance(cluster, at).await?;
-            match own {
-                Some(policy) => return Ok(policy),
-                None if parent == at => return Ok(PolicySet::default().retention),
-                None => at = parent,
+            let known = self.inheritance(cluster, dir).await?;
+            match own(known) {
+                None if known.parent != dir => dir = known.parent,
+                found => return Ok(found),
             }
         }
         Err(Refusal::Loop.into())
@@ -83,7 +113,7 @@ impl DirectoryCache {
     /// The longest period of the retention locks above a directory.
     pub async fn locked_ms(
         &self,
-        cluster: &impl Cluster,
+        cluster: &impl ShardReader,
         dir: InodeId,
     ) -> Result<Option<u64>, ClientError> {
         let (mut at, mut longest) = (dir, None);
@@ -99,7 +129,7 @@ impl DirectoryCache {
 
     async fn inheritance(
         &self,
-        cluster: &impl Cluster,
+        cluster: &impl ShardReader,
         dir: InodeId,
     ) -> Result<Inheritance, ClientError> {
         let known = self.known.borrow().get(&dir).copied();
@@ -110,9 +140,6 @@ impl DirectoryCache {
             .fetch_directory(cluster, dir)
             .await?
             .ok_or(Refusal::NotFound)?;
-        Ok(Inheritance {
-            parent: info.parent,
-            own: RetentionPolicy::find_in(&info.policies),
-        })
+        Ok(Inheritance::of_directory(&info))
     }
 }

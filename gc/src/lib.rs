@@ -42,7 +42,6 @@ mod convert;
 mod digests;
 mod directories;
 mod drafts;
-mod flash_files;
 mod forwards;
 mod garbage;
 #[cfg(test)]

@@ -21,7 +21,7 @@ use crate::{Cluster as _, repair, reported};
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-fn run<T>(future: impl Future<Output = T>) -> T {
+pub(crate) fn run<T>(future: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build();

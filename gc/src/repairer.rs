@@ -1,5 +1,5 @@
-//! The interfaces of repair and scrubbing to the cluster. Tests and the simulation implement them
-//! in memory.
+//! The interfaces of repair, scrubbing and ageing to the cluster. Tests and the simulation
+//! implement them in memory.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,9 +9,12 @@ pub(crate) use eggs_client::maintenance::BlockCondition;
 use eggs_client::maintenance::{ReformCause, Repaired};
 use eggs_client::{Client, ClientError, FileInDirectory};
 use eggs_proto::block::{BlockReply, BlockRequest, DamagedBlock};
-use eggs_proto::shard::{MarkBlocks, QuietShard, ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    DirectoryCursor, MarkBlocks, QuietShard, ShardChange, ShardQuery, ShardReply,
+};
 use eggs_proto::{
-    BlockId, ClusterMap, DiskId, Extent, ExtentBlock, ExtentPlan, InodeId, NodeId, ShardId,
+    Attributes, BlockId, ClusterMap, DiskId, Extent, ExtentBlock, ExtentPlan, InodeId, NodeId,
+    ShardId,
 };
 use tokio::sync::Semaphore;
 
@@ -96,6 +99,30 @@ pub(crate) trait ScrubCluster: RepairCluster {
 
     /// Lists confirmed damage on all disks of the process that serves `disk_id`.
     async fn list_damaged(&self, disk_id: DiskId) -> Result<Vec<DamagedBlock>, ClientError>;
+}
+
+/// The interface of the policy `hdd` to the cluster.
+pub(crate) trait AgeingCluster: ScrubCluster {
+    async fn change_shard(
+        &self,
+        shard: ShardId,
+        change: ShardChange,
+    ) -> Result<ShardReply, ClientError>;
+
+    /// Copies blocks of an extent to disks of its class; see [`Maintenance::move_blocks`].
+    async fn move_blocks(
+        &self,
+        file: InodeId,
+        extent: &Extent,
+        indexes: &[u8],
+    ) -> Result<Repaired, ClientError>;
+
+    /// Returns the attributes of some entries of a directory, and where further entries begin.
+    async fn list_attributes(
+        &self,
+        dir: InodeId,
+        after: Option<DirectoryCursor>,
+    ) -> Result<(Vec<Attributes>, Option<DirectoryCursor>), ClientError>;
 }
 
 pub(crate) struct RemoteRepairCluster<'a> {
@@ -238,5 +265,35 @@ impl ScrubCluster for RemoteRepairCluster<'_> {
                 what: format!("disk {disk_id}"),
             }),
         }
+    }
+}
+
+impl AgeingCluster for RemoteRepairCluster<'_> {
+    async fn change_shard(
+        &self,
+        shard: ShardId,
+        change: ShardChange,
+    ) -> Result<ShardReply, ClientError> {
+        self.client.shard_change(shard, change).await
+    }
+
+    async fn move_blocks(
+        &self,
+        file: InodeId,
+        extent: &Extent,
+        indexes: &[u8],
+    ) -> Result<Repaired, ClientError> {
+        let maintenance = self.client.maintenance();
+        maintenance.move_blocks(file, extent, indexes, &[]).await
+    }
+
+    async fn list_attributes(
+        &self,
+        dir: InodeId,
+        after: Option<DirectoryCursor>,
+    ) -> Result<(Vec<Attributes>, Option<DirectoryCursor>), ClientError> {
+        let page = self.client.list_with_attributes(dir, after, 1024).await?;
+        let all = page.entries.iter().filter_map(|it| it.dentry.attributes);
+        Ok((all.collect(), page.cursor().filter(|_| page.more)))
     }
 }

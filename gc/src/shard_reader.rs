@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use eggs_client::ClientError;
-use eggs_proto::shard::{FileOwners, QuietShard, ShardQuery, ShardReply, Usage};
+use eggs_proto::shard::{FileOwners, QueueSelection, QuietShard, ShardQuery, ShardReply, Usage};
 use eggs_proto::snapshot::SnapshotCatalog;
 use eggs_proto::{DiskId, DistinctBlocks, Extent, GroupId, InodeId, Refusal, ShardId};
 use futures::{StreamExt as _, stream};
@@ -111,6 +111,7 @@ pub(crate) enum InodeList {
     Directories,
     VersionDirectories { since: Option<u64> },
     Catalogs,
+    FlashQueues(QueueSelection),
 }
 
 /// A cursor in an [`InodeList`].
@@ -148,6 +149,11 @@ impl InodePages {
                 limit,
             },
             InodeList::Directories => ShardQuery::VisitDirectories { after, limit },
+            InodeList::FlashQueues(selection) => ShardQuery::VisitFlashQueues {
+                selection,
+                after,
+                limit,
+            },
             InodeList::Catalogs => ShardQuery::VisitCatalogs { after, limit },
             InodeList::VersionDirectories { since } => ShardQuery::VisitVersionDirectories {
                 after,

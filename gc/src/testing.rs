@@ -51,7 +51,7 @@ pub struct TestCluster {
     pub forwards: RefCell<Option<Vec<ExtentForward>>>,
     pub queries: Cell<u64>,
     pub changes: Cell<u64>,
-    /// The old versions and extents in all replies, and the rows that snapshots have read.
+    /// The old versions, extents and queued files in all replies, and the rows that snapshots read.
     pub rows: Cell<u64>,
     /// Whether shards refuse changes that need space.
     pub is_full: Cell<bool>,
@@ -626,6 +626,8 @@ impl ShardReader for TestCluster {
             self.rows.update(|rows| rows + versions.len() as u64);
         } else if let ShardReply::Extents { extents, .. } = &reply {
             self.rows.update(|rows| rows + extents.len() as u64);
+        } else if let ShardReply::FlashQueue(page) = &reply {
+            self.rows.update(|rows| rows + page.files.len() as u64);
         }
         Ok(reply)
     }

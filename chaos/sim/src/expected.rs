@@ -519,6 +519,8 @@ pub const UNREACHABLE_CHANGES: &[(&str, &str)] = &[
         "AssignToHdd",
         "all disks are flash: a process test moves files",
     ),
+    ("FillFlashQueues", "as AssignToHdd"),
+    ("SettleFlashQueues", "as AssignToHdd"),
     (
         "MarkBlocks",
         "no simulated collector scrubs: the tests of gc do",

@@ -29,6 +29,7 @@ kinds! {
     FsckTrees TestLock Owners ListSorted VisitVersionDirectories Catalog VisitCatalogs VisitSnapshots
     DescribeFrozen ListFrozen HeldSpace
     Subdirectories ListImages HoldingFiles Settings Policies Forms QueuedVersions Schedule Uses
+    VisitFlashQueues FlashQueue
 }
 
 kinds! {

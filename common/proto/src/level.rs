@@ -135,7 +135,8 @@ pub const PACK_LISTS: Feature = Feature {
 };
 
 /// A directory keeps many old versions in the order of their removal, and the entries of its
-/// snapshots by their first and last snapshot (ADR 132).
+/// snapshots by their first and last snapshot (ADR 132). Files on flash wait in the order of their
+/// age (ADR 136).
 pub const COLLECTION_QUEUES: Feature = Feature {
     name: "queues for collection",
     since: FeatureLevel(2),

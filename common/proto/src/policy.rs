@@ -97,15 +97,20 @@ pub struct AgePolicy {
 impl AgePolicy {
     /// Returns true if a file is old enough for HDD.
     pub fn is_due(&self, file: &Attributes, now: Time) -> bool {
-        self.due_at(file).is_some_and(|due| due <= now)
+        let due = self.due_at(Self::written_at(file));
+        due.is_some_and(|due| due <= now)
     }
 
-    /// The date at which a file is old enough for HDD; `None` for never.
-    pub fn due_at(&self, file: &Attributes) -> Option<Time> {
+    /// The date from which the age of a file counts.
+    pub fn written_at(file: &Attributes) -> Time {
         // Only a write sets both times. Either alone may change without new content.
         let written = file.mtime.min(file.ctime).max(file.created);
-        let written_ms = u64::try_from(written.0).unwrap_or(0).div_ceil(1_000_000);
-        Some(Time(written_ms.checked_add(self.hdd_after_ms?)?))
+        Time(u64::try_from(written.0).unwrap_or(0).div_ceil(1_000_000))
+    }
+
+    /// The date at which a file of this date is old enough for HDD; `None` for never.
+    pub fn due_at(&self, written: Time) -> Option<Time> {
+        Some(Time(written.0.checked_add(self.hdd_after_ms?)?))
     }
 }
 

@@ -1,7 +1,8 @@
 //! The directories of one shard, by the time at which their next old version expires (ADR 90).
 //!
 //! The collector builds this index by a walk through all directories with old versions. It keeps
-//! the index current with the shard's journal of changes.
+//! the index current with the shard's journal of changes. The policy `hdd` has such an index, too,
+//! of the times at which the next file is old enough.
 //!
 //! **Invariant:** the index only decides when the collector looks at a directory. An error in it
 //! can delay a collection, but never advance one.
@@ -25,7 +26,7 @@ const WAITING_MS_MAX: u64 = 300_000;
 /// Stands for all that decides which policies and locks a directory inherits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct InheritanceVersion {
-    /// Differs after a retention policy or a retention lock has changed anywhere.
+    /// Differs after a policy of this kind or a retention lock has changed anywhere.
     pub rules: u64,
     /// Differs after a directory has moved anywhere.
     pub moves: u64,
@@ -36,7 +37,7 @@ pub struct InheritanceVersion {
 pub struct ExpiryFacts {
     /// The steady time of the shard, as its leader counts it.
     pub now: Time,
-    /// The shard's count of changed old versions.
+    /// Differs after a change that may give work, such as the count of changed old versions.
     pub versions: u64,
     /// The version of the whole cluster.
     pub inheritance: InheritanceVersion,

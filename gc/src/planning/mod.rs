@@ -16,7 +16,7 @@ mod spreading;
 mod versions;
 mod visit;
 
-pub use ageing::{AgeingStep, SettledShard};
+pub use ageing::AgeingStep;
 pub use assignment::{ShardAssignment, is_shard_of};
 pub use balancing::BalancePlan;
 pub use converting::{conversion_backoff, conversion_obstacle, conversion_parts};

@@ -467,6 +467,8 @@ enum {
 	wire_shard_query_is_queued_versions = 35,
 	wire_shard_query_is_schedule = 36,
 	wire_shard_query_is_uses = 37,
+	wire_shard_query_is_visit_flash_queues = 38,
+	wire_shard_query_is_flash_queue = 39,
 };
 
 struct wire_shard_query {
@@ -1142,6 +1144,8 @@ enum {
 	wire_shard_change_is_record_uses = 82,
 	wire_shard_change_is_expire_file = 83,
 	wire_shard_change_is_freeze_and_clean = 84,
+	wire_shard_change_is_fill_flash_queues = 85,
+	wire_shard_change_is_settle_flash_queues = 86,
 };
 
 struct wire_shard_change {
@@ -1858,6 +1862,7 @@ enum {
 	wire_shard_reply_is_schedule = 54,
 	wire_shard_reply_is_uses = 55,
 	wire_shard_reply_is_logged_reads = 56,
+	wire_shard_reply_is_flash_queue = 57,
 };
 
 struct wire_shard_reply {

@@ -71,6 +71,8 @@ fn snapshots(bench: &mut Bench) {
 }
 
 fn queues_and_periods(bench: &mut Bench) {
+    bench.serve(eggs_proto::shard::FillFlashQueues).unwrap();
+    bench.create_big_file("queued");
     bench
         .serve(eggs_proto::shard::QueueVersions { dir: ROOT })
         .unwrap();

@@ -32,12 +32,14 @@
 //! | names | directory, 2 | the key of the next old version to be queued; empty if all are |
 //! | names | directory, 3 + queue, time, name, 0, created | empty |
 //! | uses | subject | [`UseRecord`](eggs_proto::last_use::UseRecord) |
+//! | flash | see `keys/flash.rs` | |
 //! | snapshots | see `keys/snapshot.rs` | |
 //!
 //! **Invariant:** a key parses to the values that it was built from, and no two values share a key.
 //! Names contain no zero byte, so the zero after the name keeps the old versions of a name
 //! together.
 
+pub(crate) mod flash;
 pub(crate) mod snapshot;
 
 use eggs_machine::{Fault, Table, TableSpec};
@@ -85,6 +87,8 @@ pub const JOURNAL: Table = Table(37);
 pub const SNAPSHOTS: Table = Table(38);
 /// The last use of files and directories under a policy on use.
 pub const USES: Table = Table(39);
+/// Files that may have blocks on flash, by directory and age.
+pub const FLASH: Table = Table(40);
 
 /// Written only by the tests of upgrades.
 #[cfg(feature = "next-level")]
@@ -117,6 +121,7 @@ pub const TABLES: &[TableSpec] = &[
     table_spec(JOURNAL, "journal"),
     table_spec(SNAPSHOTS, "snapshots"),
     table_spec(USES, "uses"),
+    table_spec(FLASH, "flash"),
     #[cfg(feature = "next-level")]
     table_spec(NEXT_LEVEL, "next_level"),
 ];

@@ -103,6 +103,14 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
             after,
             limit,
         } => queries::files_on_disk::answer(read, *disk_id, *after, *limit),
+        Q::VisitFlashQueues {
+            selection,
+            after,
+            limit,
+        } => queries::flash_queues::list_queues(read, *selection, *after, *limit),
+        Q::FlashQueue { dir, after, limit } => {
+            queries::flash_queues::list_files(read, *dir, *after, *limit)
+        }
         Q::Walk { dir, names } => queries::walk::answer(read, *dir, names),
         Q::GetXattr { inode, name } => queries::xattrs::get_xattr(read, *inode, name),
         Q::ListXattrs { inode } => queries::xattrs::list_xattrs(read, *inode),

@@ -25,6 +25,8 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ),
     ("ScheduleSnapshots", "only collectors read a schedule: gc"),
     ("ScheduleThinned", "only collectors read a schedule: gc"),
+    ("FillFlashQueues", "only collectors read the queues: gc"),
+    ("SettleFlashQueues", "only collectors read the queues: gc"),
     ("QueueVersions", "only collectors read the queues: gc"),
     ("RecordUses", "only under a policy on use: chaos/harness"),
     ("ExpireFile", "only under a policy on use: chaos/harness"),

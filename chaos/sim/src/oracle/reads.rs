@@ -71,6 +71,8 @@ impl World {
             | ShardQuery::Catalog { .. }
             | ShardQuery::Schedule { .. }
             | ShardQuery::QueuedVersions { .. }
+            | ShardQuery::VisitFlashQueues { .. }
+            | ShardQuery::FlashQueue { .. }
             | ShardQuery::Uses { .. }
             | ShardQuery::VisitCatalogs { .. }
             | ShardQuery::VisitSnapshots { .. }

@@ -337,6 +337,8 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::AssignToHdd(_)
         | ShardChange::QueueVersions(_)
         | ShardChange::RecordUses(_)
+        | ShardChange::FillFlashQueues(_)
+        | ShardChange::SettleFlashQueues(_)
         | ShardChange::ExpireFile(_)
         | ShardChange::RelinkExtent(_)
         | ShardChange::DiscardUnnamed(_)

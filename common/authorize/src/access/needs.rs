@@ -218,6 +218,8 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }
         | Q::QueuedVersions { .. }
+        | Q::VisitFlashQueues { .. }
+        | Q::FlashQueue { .. }
         | Q::Uses { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }

@@ -95,7 +95,7 @@ fn shard_replies_are_pinned() {
             Owners, Sorted, Delegated,
             Snapshot, Frozen, Catalog, Snapshots, FrozenInodes, FrozenEntries, HeldSpace, Quotas,
             Removed, Renamed, Ancestors, Preallocated, ManyLeased, Quiet, Images, HoldingFiles, Settled,
-            Settings, Forms, Schedule, Uses, LoggedReads,
+            Settings, Forms, Schedule, Uses, LoggedReads, FlashQueue,
         ],
         [
             ShardReply::Done,
@@ -184,6 +184,9 @@ fn shard_replies_are_pinned() {
                 Some(eggs_proto::last_use::UseRecord { date: Time(3), until: Time(4), fingerprint: Default::default(), is_expiring: true }),
             ] }),
             ShardReply::LoggedReads(eggs_proto::shard::LoggedReads { log: 1, reads: vec![(DIR, Time(2))] }),
+            ShardReply::FlashQueue(eggs_proto::shard::FlashQueuePage {
+                files: vec![eggs_proto::shard::QueuedFile { written: Time(1), file: FILE }], more: true,
+            }),
         ],
         expect![[r#"
             Done 00
@@ -243,6 +246,7 @@ fn shard_replies_are_pinned() {
             Schedule 3601010203040506
             Uses 370102010103040001
             LoggedReads 380101818480808080800402
+            FlashQueue 390101818680808080800801
         "#]]
     );
 }

@@ -44,6 +44,7 @@ fn shard_queries_are_pinned() {
             Owners, ListSorted, VisitVersionDirectories,
             Catalog, VisitCatalogs, VisitSnapshots, DescribeFrozen, ListFrozen, HeldSpace,
             Subdirectories, ListImages, HoldingFiles, Settings, Policies, Forms, QueuedVersions, Schedule, Uses,
+            VisitFlashQueues, FlashQueue,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -91,6 +92,8 @@ fn shard_queries_are_pinned() {
             ShardQuery::QueuedVersions { dir: DIR, queue: shard::VersionQueue::Kept, from: Time(2), after: Some(version_key()), limit },
             ShardQuery::Schedule { tree: DIR },
             ShardQuery::Uses { subjects: vec![DIR] },
+            ShardQuery::VisitFlashQueues { selection: shard::QueueSelection::Grown, after, limit },
+            ShardQuery::FlashQueue { dir: DIR, after: Some(shard::QueuedFile { written: Time(2), file: FILE }), limit },
         ],
         golden_file("ShardQuery")
     );
@@ -207,7 +210,7 @@ fn shard_changes_are_pinned() {
             BeginSnapshot, UpdateSnapshot, ScheduleSnapshots, FreezeInodes, RecordEntries,
             StoreDigests, ReleaseSnapshot,
             MakeSubdirectory, RemoveSubdirectory, MoveFile, TraceAncestors, Delegate, Preallocate, RestartExtent,
-            QueueVersions, ScheduleThinned, RecordUses, ExpireFile, FreezeAndClean,
+            QueueVersions, ScheduleThinned, RecordUses, ExpireFile, FreezeAndClean, FillFlashQueues, SettleFlashQueues,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -363,6 +366,10 @@ fn shard_changes_are_pinned() {
             shard::FreezeAndClean {
                 freeze: shard::FreezeInodes { snapshot: SNAPSHOT, inodes: Vec::new(), departed: vec![file] },
                 rows: shard::DirtyRows { from: vec![1], until: Time(2) },
+            }.into(),
+            shard::FillFlashQueues.into(),
+            shard::SettleFlashQueues {
+                seen: FileTime(1), queues: vec![dir], files: vec![(dir, shard::QueuedFile { written: Time(2), file })],
             }.into(),
         ],
         golden_file("ShardChange")

@@ -14,9 +14,10 @@ use eggs_proto::fsck::FsckCursor;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::last_use::UseGrain;
 use eggs_proto::shard::{
-    DirectoryCursor, ExpireFile, Lease, LeaseDetail, LeaseRequest, LeasedName, LeasedNames,
-    NameScope, NewTransient, QueueVersions, RecordUses, ShardChange as C, ShardQuery as Q,
-    ShardReply, SortedListing, StartedFile, Touched, UnlinkFile, UseEvent, VersionQueue,
+    DirectoryCursor, ExpireFile, FillFlashQueues, Lease, LeaseDetail, LeaseRequest, LeasedName,
+    LeasedNames, NameScope, NewTransient, QueueSelection, QueueVersions, RecordUses,
+    SettleFlashQueues, ShardChange as C, ShardQuery as Q, ShardReply, SortedListing, StartedFile,
+    Touched, UnlinkFile, UseEvent, VersionQueue,
 };
 use eggs_proto::{BlockId, Cookie, DiskId, InodeId, NameHash, ShardId, Time, decode, encode};
 use proptest::prelude::{ProptestConfig, any, prop, proptest};
@@ -74,6 +75,16 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
             dir,
             queue: VersionQueue::Kept,
             from: Time(0),
+            after: None,
+            limit,
+        },
+        Q::VisitFlashQueues {
+            selection: QueueSelection::All,
+            after: Some(dir),
+            limit,
+        },
+        Q::FlashQueue {
+            dir,
             after: None,
             limit,
         },
@@ -305,9 +316,44 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
                 seen = check_touched(&change, change.footprint().touched, &seen, &bench);
             }
         }
+        if seed % 8 == 2 {
+            let settle = SettleFlashQueues {
+                seen: eggs_proto::FileTime(i64::MAX),
+                queues: vec![generator.dir()],
+                files: Vec::new(),
+            };
+            for change in [C::from(FillFlashQueues), settle.into()] {
+                bench.serve(change.clone()).unwrap();
+                *accepted.entry(change.kind()).or_insert(0) += 1;
+            }
+        }
+        check_flash_queues(&bench);
         ask_everything(&bench, &mut generator);
     }
     (bench, accepted)
+}
+
+/// No file was settled, so full queues have exactly the rows of all files.
+fn check_flash_queues(bench: &Bench) {
+    use crate::keys::{self, flash};
+    use crate::state::{QueueState, StateReader, flash_rows};
+    use std::collections::BTreeSet;
+
+    let (mut stored, mut needed) = (BTreeSet::new(), BTreeSet::new());
+    for (table, key, value) in bench.store.iter() {
+        if table == keys::FLASH && key.starts_with(&flash::section(QueueSelection::All)) {
+            stored.insert(key.to_vec());
+        } else if table == keys::INODES {
+            let record = eggs_machine::from_bytes(value).unwrap();
+            let rows = flash_rows(keys::parse_inode(key).unwrap(), Some(&record)).into_iter();
+            needed.extend(rows.map(|(dir, file)| flash::queued_file(dir, file)));
+        }
+    }
+    let state = StateReader::new(ShardId(0), &bench.store).flash_queue_state();
+    match state.unwrap() {
+        QueueState::Complete => assert_eq!(stored, needed),
+        QueueState::Absent | QueueState::Filling(_) => assert!(stored.is_subset(&needed)),
+    }
 }
 
 proptest! {

@@ -368,6 +368,8 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>, now: Time) -> Option<DraftS
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }
         | Q::QueuedVersions { .. }
+        | Q::VisitFlashQueues { .. }
+        | Q::FlashQueue { .. }
         | Q::Uses { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }

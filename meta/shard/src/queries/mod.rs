@@ -3,6 +3,7 @@
 pub(crate) mod directory;
 pub(crate) mod extents;
 pub(crate) mod files_on_disk;
+pub(crate) mod flash_queues;
 pub(crate) mod fsck;
 pub(crate) mod fsck_trees;
 pub(crate) mod list;

@@ -78,18 +78,31 @@ impl FileRecord {
         local.chain(watchers.copied())
     }
 
-    /// The directory whose quotas limit the growth of the file: one with a current name of it.
+    /// The directories with a current name of the file, those of this shard first.
     ///
     /// The shard learns of a directory on another shard about a second after the file has moved
-    /// there. It cannot tell a name there from an old version.
-    pub(crate) fn charged_directory(&self) -> Option<InodeId> {
-        let named = self.parents.local.iter().find(|holder| holder.current > 0);
-        let is_away = match self.lifecycle {
-            FileLifecycle::Published { owners, .. } => owners == 0,
-            FileLifecycle::CrossLinked { away, names, .. } => away > 0 && names > 0,
-            FileLifecycle::Transient(_) | FileLifecycle::Held { .. } => false,
+    /// there. It cannot tell a name there from an old version, nor from a hard link that is gone.
+    pub(crate) fn naming_directories(&self) -> impl Iterator<Item = InodeId> {
+        let CountingParents { local, watchers } = &self.parents;
+        let away = match self.lifecycle {
+            FileLifecycle::Published { owners: 0, .. } => 1,
+            FileLifecycle::CrossLinked {
+                away: 1..,
+                names: 1..,
+                ..
+            } => watchers.len(),
+            FileLifecycle::Published { .. }
+            | FileLifecycle::CrossLinked { .. }
+            | FileLifecycle::Transient(_)
+            | FileLifecycle::Held { .. } => 0,
         };
-        let watcher = self.parents.watchers.last().filter(|_| is_away);
-        named.map(|holder| holder.dir).or(watcher.copied())
+        let named = local.iter().filter(|holder| holder.current > 0);
+        let latest = watchers.iter().rev().take(away);
+        named.map(|holder| holder.dir).chain(latest.copied())
+    }
+
+    /// The directory whose quotas limit the growth of the file: one with a current name of it.
+    pub(crate) fn charged_directory(&self) -> Option<InodeId> {
+        self.naming_directories().next()
     }
 }

@@ -190,7 +190,9 @@ impl ShardState<'_> {
         file: InodeId,
         difference: impl IntoIterator<Item = (DiskId, i64)>,
     ) -> Result<(), Fault> {
+        let mut has_new_blocks = false;
         for (disk_id, change) in difference {
+            has_new_blocks |= change > 0;
             if change == 0 {
                 continue;
             }
@@ -210,6 +212,9 @@ impl ShardState<'_> {
             } else {
                 self.put(keys::DISK_FILES, &key, &BlockCount(count));
             }
+        }
+        if has_new_blocks {
+            self.requeue_file(file)?;
         }
         Ok(())
     }

@@ -1,10 +1,13 @@
 //! Inodes, with the usage counters and the indexes of deadlines and drafts.
 
+use std::borrow::Cow;
+
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::snapshot::SnapshotCatalog;
 use eggs_proto::{InodeId, Refusal};
 
+use super::flash_queues::flash_rows;
 use super::parents::with_stored_parents;
 use super::{ShardState, StateReader};
 use crate::keys;
@@ -102,7 +105,8 @@ impl ShardState<'_> {
         old: Option<&InodeRecord>,
         record: &InodeRecord,
     ) -> Result<(), Fault> {
-        self.write_inode(id, old, record);
+        let stored = self.write_inode(id, old, record);
+        self.replace_flash_rows([old, Some(&*stored)].map(|side| flash_rows(id, side)))?;
         self.list_draft(id, old, Some(record))?;
         self.list_held(id, old, record);
         self.note_inheritance(old, record)?;
@@ -111,7 +115,13 @@ impl ShardState<'_> {
         self.update_cached(id, old, record)
     }
 
-    fn write_inode(&mut self, id: InodeId, old: Option<&InodeRecord>, record: &InodeRecord) {
+    /// Returns the record as it is stored.
+    fn write_inode<'r>(
+        &mut self,
+        id: InodeId,
+        old: Option<&InodeRecord>,
+        record: &'r InodeRecord,
+    ) -> Cow<'r, InodeRecord> {
         if cfg!(any(test, debug_assertions)) {
             let there = self.read().inode(id);
             assert!(matches!(&there, Ok(there) if there.as_ref() == old), "{id}");
@@ -119,6 +129,7 @@ impl ShardState<'_> {
         self.account_inode(id, old, Some(record));
         let record = with_stored_parents(old, record);
         self.put(keys::INODES, &keys::inode(id), &*record);
+        record
     }
 
     /// Writes a file or symlink.
@@ -140,6 +151,7 @@ impl ShardState<'_> {
         let old = self.read().inode(id)?;
         self.account_inode(id, old.as_ref(), None);
         self.list_draft(id, old.as_ref(), None)?;
+        self.replace_flash_rows([old.as_ref(), None].map(|side| flash_rows(id, side)))?;
         self.remove_xattrs(id)?;
         self.remove_use_records(id)?;
         if id.is_directory() && self.read().delegation(id)?.is_some() {

@@ -12,6 +12,7 @@ mod drafts;
 mod edits;
 mod extents;
 mod fix;
+mod flash_queues;
 mod forwards;
 mod inodes;
 mod journal;
@@ -56,6 +57,8 @@ pub(crate) use directory::{NameOccupant, OpenDirectory, VersionOwnership};
 pub(crate) use draft_index::{DraftList, draft_listings};
 pub(crate) use drafts::check_place;
 pub(crate) use extents::{FileOffset, disks};
+#[cfg(test)]
+pub(crate) use flash_queues::flash_rows;
 pub(crate) use forwards::ForwardRecord;
 pub(crate) use inodes::count_inode;
 #[cfg(doc)]

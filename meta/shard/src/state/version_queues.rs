@@ -14,13 +14,24 @@ use super::{KeyRange, ShardState, StateReader};
 use crate::keys;
 use crate::records::{InodeRecord, VersionRecord};
 
-/// How far the queues of a directory are filled.
+/// How far queues are filled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum QueueState {
     Absent,
-    /// The old versions from this key on may lack their rows.
+    /// The records from this key on may lack their rows.
     Filling(Vec<u8>),
     Complete,
+}
+
+impl QueueState {
+    /// Reads the row that has the key of the next record to be queued.
+    pub(super) fn of_head(head: Option<Vec<u8>>) -> Self {
+        match head {
+            None => Self::Absent,
+            Some(from) if from.is_empty() => Self::Complete,
+            Some(from) => Self::Filling(from),
+        }
+    }
 }
 
 /// The key of an old version in its queue.
@@ -30,11 +41,8 @@ pub(crate) fn queue_row_of(dir: InodeId, version: &OldVersion) -> Vec<u8> {
 
 impl StateReader<'_> {
     pub(crate) fn queue_state(self, dir: InodeId) -> Result<QueueState, Fault> {
-        Ok(match self.store.get(keys::NAMES, &keys::queue_head(dir))? {
-            None => QueueState::Absent,
-            Some(from) if from.is_empty() => QueueState::Complete,
-            Some(from) => QueueState::Filling(from),
-        })
+        let head = self.store.get(keys::NAMES, &keys::queue_head(dir))?;
+        Ok(QueueState::of_head(head))
     }
 
     /// The old version that has exactly this row in a queue.

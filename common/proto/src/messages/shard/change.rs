@@ -9,16 +9,17 @@ use super::{
     CommittedFile, ConvertExtent, CreateDirectory, CreateFile, CreateSymlink, CreateTransient,
     CreateWithExtent, DelegateDirectories, DelegatedDirectory, DelegationBatch, DestroyTransient,
     DetachDirectory, DiscardUnnamed, DiscardVersion, DraftSuccessor, DropReference, EndDraft,
-    ExpireFile, FinishRepair, FreezeAndClean, FreezeInodes, GarbageErased, HardLink, JobProgress,
-    KeepAlive, LockDentry, LockRange, LockVersion, LockedDentry, MakeSubdirectory, MarkBlocks,
-    MarkDeleted, MoveFile, NewDentry, NewTransient, PlacedBlock, PreallocateExtents, Publish,
-    QueueVersions, RecordEntries, RecordUses, ReleaseDentry, ReleaseSnapshot, RelinkExtent,
-    RemoveDirectory, RemoveSubdirectory, RemoveXattr, RenameDentry, RenewDraft, ReplaceBlocks,
-    ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestartExtent, RestoreDentry,
-    ReviveDirectory, SaveDraft, ScheduleSnapshots, ScheduleThinned, SetAttributes, SetLocks,
-    SetPolicy, SetXattr, SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees,
-    ShardReply, ShareExtents, SharedExtents, StartedFile, StoreDigests, TraceAncestors,
-    UndeleteFile, UnlinkFile, UpdateSnapshot, WatchFiles,
+    ExpireFile, FillFlashQueues, FinishRepair, FreezeAndClean, FreezeInodes, GarbageErased,
+    HardLink, JobProgress, KeepAlive, LockDentry, LockRange, LockVersion, LockedDentry,
+    MakeSubdirectory, MarkBlocks, MarkDeleted, MoveFile, NewDentry, NewTransient, PlacedBlock,
+    PreallocateExtents, Publish, QueueVersions, RecordEntries, RecordUses, ReleaseDentry,
+    ReleaseSnapshot, RelinkExtent, RemoveDirectory, RemoveSubdirectory, RemoveXattr, RenameDentry,
+    RenewDraft, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles, ReserveName,
+    RestartExtent, RestoreDentry, ReviveDirectory, SaveDraft, ScheduleSnapshots, ScheduleThinned,
+    SetAttributes, SetLocks, SetPolicy, SetXattr, SettleAbandoned, SettleDirectory,
+    SettleFlashQueues, SettleReferences, SettleTrees, ShardReply, ShareExtents, SharedExtents,
+    StartedFile, StoreDigests, TraceAncestors, UndeleteFile, UnlinkFile, UpdateSnapshot,
+    WatchFiles,
 };
 use crate::fsck::ShardFix;
 use crate::snapshot::SnapshotInfo;
@@ -122,6 +123,8 @@ macro_rules! shard_changes {
             RecordUses(RecordUses) -> (),
             ExpireFile(ExpireFile) -> (),
             FreezeAndClean(FreezeAndClean) -> Vec<InodeId>,
+            FillFlashQueues(FillFlashQueues) -> JobProgress,
+            SettleFlashQueues(SettleFlashQueues) -> (),
         }
     };
 }
@@ -157,7 +160,9 @@ impl ShardChange {
         match self {
             Self::SetLocks(request) if request.is_recallable() => level.permits(&RECALLED_LOCKS),
             Self::FreezeAndClean(_) => level.permits(&crate::DIRTY_NAMES),
-            Self::QueueVersions(_) => level.permits(&crate::COLLECTION_QUEUES),
+            Self::QueueVersions(_) | Self::FillFlashQueues(_) | Self::SettleFlashQueues(_) => {
+                level.permits(&crate::COLLECTION_QUEUES)
+            }
             Self::ScheduleThinned(_) => level.permits(&crate::THINNED_SCHEDULES),
             Self::RecordUses(_) | Self::ExpireFile(_) => level.permits(&crate::LAST_USE),
             Self::RestartExtent(_)

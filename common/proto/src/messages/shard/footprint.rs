@@ -53,6 +53,8 @@ macro_rules! housekeeping {
             | $crate::shard::ShardChange::ReleaseSnapshot(_)
             | $crate::shard::ShardChange::QueueVersions(_)
             | $crate::shard::ShardChange::RecordUses(_)
+            | $crate::shard::ShardChange::FillFlashQueues(_)
+            | $crate::shard::ShardChange::SettleFlashQueues(_)
     };
 }
 

@@ -6,6 +6,7 @@ mod collect;
 mod commit;
 mod delegation;
 mod draft;
+mod flash_queue;
 mod footprint;
 mod lease;
 mod local;
@@ -44,6 +45,10 @@ pub use delegation::{
 };
 pub use draft::{
     DraftEnding, DraftTerms, EndDraft, Recall, RecallId, RecallRequest, RenewDraft, SaveDraft,
+};
+pub use flash_queue::{
+    FillFlashQueues, FlashQueuePage, QueueSelection, QueuedFile, SETTLED_ROWS_MAX,
+    SettleFlashQueues,
 };
 pub use footprint::{ChangeFootprint, ChangeInput, Touched};
 pub use lease::{

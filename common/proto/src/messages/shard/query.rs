@@ -222,6 +222,23 @@ pub enum ShardQuery {
     /// The records of up to [`USE_BATCH_MAX`](crate::last_use::USE_BATCH_MAX) subjects. It needs
     /// [`LAST_USE`](crate::LAST_USE). → `Uses`
     Uses { subjects: Vec<InodeId> },
+    /// Directories of any shard for which this shard has queued files. Refused with `NotFound`
+    /// until [`FillFlashQueues`](super::FillFlashQueues) has finished. → `Inodes`
+    VisitFlashQueues {
+        selection: super::QueueSelection,
+        /// The last entry of the previous page.
+        after: Option<InodeId>,
+        /// The maximum number of entries.
+        limit: u32,
+    },
+    /// The files that this shard has queued for a directory. → `FlashQueue`
+    FlashQueue {
+        dir: InodeId,
+        /// The last entry of the previous page.
+        after: Option<super::QueuedFile>,
+        /// The maximum number of entries.
+        limit: u32,
+    },
 }
 
 impl ShardQuery {
@@ -282,6 +299,8 @@ impl ShardQuery {
             | Self::HoldingFiles { .. }
             | Self::Subdirectories { .. }
             | Self::Uses { .. }
+            | Self::VisitFlashQueues { .. }
+            | Self::FlashQueue { .. }
             | Self::Usage
             | Self::Fsck { .. }
             | Self::FsckTrees { .. } => None,

@@ -147,6 +147,7 @@ pub enum ShardReply {
     Schedule(Option<ThinnedSchedule>),
     Uses(super::UseRecords),
     LoggedReads(super::LoggedReads),
+    FlashQueue(super::FlashQueuePage),
 }
 
 variants! {
@@ -177,6 +178,7 @@ variants! {
     Schedule(Option<ThinnedSchedule>)
     Uses(super::UseRecords)
     LoggedReads(super::LoggedReads)
+    FlashQueue(super::FlashQueuePage)
     Preallocated(Vec<StartedFile>)
     Published(NewDentry)
     LockConflict(Option<LockRange>)

@@ -7,6 +7,8 @@ mod assign_to_hdd;
 mod begin_repair;
 mod convert_extent;
 mod discard_unnamed;
+mod fill_flash_queues;
 mod finish_repair;
 mod mark_blocks;
 mod relink_extent;
+mod settle_flash_queues;

@@ -38,6 +38,8 @@ pub(crate) fn read_only_subject(query: &Q) -> Option<InodeId> {
         | Q::VisitDirectories { .. }
         | Q::VisitVersionDirectories { .. }
         | Q::QueuedVersions { .. }
+        | Q::VisitFlashQueues { .. }
+        | Q::FlashQueue { .. }
         | Q::Uses { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }

@@ -15,6 +15,7 @@ use eggs_machine::Fault;
 use eggs_proto::tree::{FileWatch, TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{InodeId, InodeKind, Time};
 
+use super::flash_queues::flash_rows;
 use super::trees::{add_multiple, adjust_count};
 use super::{NameCounts, ShardState, TreeDirty, ValueChange, bytes_of};
 use crate::keys;
@@ -88,7 +89,7 @@ impl ShardState<'_> {
 
     /// Changes the parents of a file of this shard, if it exists. Returns the bytes of the file.
     ///
-    /// No counter, index or dentry depends on the parents.
+    /// Of all counters, indexes and dentries, only the flash queues depend on the parents.
     pub(crate) fn change_parents(
         &mut self,
         id: InodeId,
@@ -97,10 +98,12 @@ impl ShardState<'_> {
         let Some(mut record) = self.read().inode(id)? else {
             return Ok(TreeTotals::default());
         };
+        let before = flash_rows(id, Some(&record));
         if let InodeRecord::File(file) = &mut record {
             change(&mut file.parents);
             self.put(keys::INODES, &keys::inode(id), &record);
         }
+        self.replace_flash_rows([before, flash_rows(id, Some(&record))])?;
         Ok(bytes_of(&record))
     }
 

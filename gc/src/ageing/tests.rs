@@ -1,0 +1,287 @@
+//! Ageing on a cluster in memory. Its disks 1 to 4 are flash, and 5 to 8 are hard disks.
+
+use std::cell::RefCell;
+
+use eggs_client::ClientError;
+use eggs_client::maintenance::Repaired;
+use eggs_proto::shard::{
+    DirectoryCursor, QueuedFile, SetPolicy, SettleFlashQueues, ShardChange, ShardQuery, ShardReply,
+    WatchFiles,
+};
+use eggs_proto::{
+    AgePolicy, Attributes, DiskId, DiskState, Extent, FeatureLevel, InodeId, LevelRange, Policy,
+    ShardId, StorageClass,
+};
+
+use super::{AgeingMemory, AgeingRound};
+use crate::cluster::Cluster as _;
+use crate::control::WorkControl;
+use crate::position_file::PositionFile;
+use crate::quiet::QuietAnswers;
+use crate::repair_tests::run;
+use crate::repairer::{AgeingCluster, RepairCluster as _};
+use crate::shard_reader::{ShardReader as _, extent_at, unexpected_reply};
+use crate::testing::{ROOT, TestCluster};
+
+const HOUR_MS: u64 = 3_600_000;
+const FIRST_HDD: DiskId = DiskId(5);
+
+impl AgeingCluster for TestCluster {
+    async fn change_shard(
+        &self,
+        shard: ShardId,
+        change: ShardChange,
+    ) -> Result<ShardReply, ClientError> {
+        assert!(change.fits_level(self.map().level), "{change:?}");
+        self.send_change(shard, change).await
+    }
+
+    async fn move_blocks(
+        &self,
+        file: InodeId,
+        extent: &Extent,
+        indexes: &[u8],
+    ) -> Result<Repaired, ClientError> {
+        self.repair_extent(file, extent, indexes).await
+    }
+
+    async fn list_attributes(
+        &self,
+        dir: InodeId,
+        after: Option<DirectoryCursor>,
+    ) -> Result<(Vec<Attributes>, Option<DirectoryCursor>), ClientError> {
+        let (shard, limit) = (dir.shard(), 1000);
+        match self
+            .query(shard, ShardQuery::List { dir, after, limit })
+            .await?
+        {
+            ShardReply::Listing {
+                entries,
+                more: false,
+            } => {
+                let all = entries.iter().filter_map(|it| it.dentry.attributes);
+                Ok((all.collect(), None))
+            }
+            _other => Err(unexpected_reply(shard)),
+        }
+    }
+}
+
+struct AgeingSite {
+    cluster: TestCluster,
+    memory: RefCell<AgeingMemory>,
+}
+
+impl AgeingSite {
+    fn new() -> Self {
+        let cluster = TestCluster::new();
+        for disk in &mut cluster.map_mut().disks {
+            if disk.disk_id >= FIRST_HDD {
+                disk.class = StorageClass::Hdd;
+            }
+        }
+        let memory = RefCell::default();
+        Self { cluster, memory }
+    }
+
+    fn set_age(&self, dir: InodeId, hdd_after_ms: Option<u64>) {
+        let policy = Policy::Age(AgePolicy { hdd_after_ms });
+        self.cluster.must(dir.shard(), SetPolicy { dir, policy });
+    }
+
+    fn write_files(&self, dir: InodeId, prefix: &str, count: u64) -> Vec<InodeId> {
+        let write = |number| self.cluster.write(dir, &format!("{prefix}{number}"));
+        (0..count).map(write).collect()
+    }
+
+    /// Runs a round, and returns its first failure.
+    fn try_round(&self) -> Option<String> {
+        let (cluster, folder) = (&self.cluster, tempfile::tempdir().unwrap());
+        let Ok(ShardReply::Usage(usage)) = cluster.read(ShardId(0), &ShardQuery::Usage) else {
+            panic!("no counters");
+        };
+        cluster.map_mut().time = usage.now;
+        let (work, position) = (
+            WorkControl::new(0),
+            PositionFile::new(folder.path(), "ageing"),
+        );
+        let (memory, known) = (&mut self.memory.borrow_mut(), &mut QuietAnswers::default());
+        run(AgeingRound::new(cluster, &work).move_due_files(&position, memory, known)).0
+    }
+
+    /// Runs a round. Returns its rows, its changes, and its queries besides those for the counters.
+    fn run_round(&self) -> [u64; 3] {
+        let counters = [
+            &self.cluster.rows,
+            &self.cluster.changes,
+            &self.cluster.queries,
+        ];
+        let before = counters.map(|it| it.get());
+        assert_eq!(self.try_round(), None);
+        let [rows, changes, queries] = [0, 1, 2].map(|at| counters[at].get() - before[at]);
+        [rows, changes, queries - 256]
+    }
+
+    /// Runs rounds until one has nothing to do. Returns what they cost together.
+    fn settle(&self) -> [u64; 3] {
+        let mut sum = [0; 3];
+        for _ in 0..4 {
+            match self.run_round() {
+                [0, 0, 0] => return sum,
+                cost => sum = [0, 1, 2].map(|at| sum[at] + cost[at]),
+            }
+        }
+        panic!("ageing does not come to rest");
+    }
+
+    fn is_on_hdd(&self, file: InodeId) -> bool {
+        let blocks = self.cluster.blocks(file);
+        blocks.iter().all(|block| block.disk_id >= FIRST_HDD)
+    }
+}
+
+#[test]
+fn files_move_at_the_age_of_their_directory_on_each_feature_level() {
+    for level in [FeatureLevel::FIRST, LevelRange::SUPPORTED.newest] {
+        let site = AgeingSite::new();
+        site.cluster.map_mut().level = level;
+        let [hot, slow, inherits] = [("hot", 1), ("slow", 2), ("inherits", 3)]
+            .map(|(name, shard)| site.cluster.mkdir(ROOT, name, shard));
+        let write = |name| [hot, slow, inherits].map(|dir| site.cluster.write(dir, name));
+        let early = write("early");
+        assert_eq!(site.settle(), [0; 3], "without a policy");
+        site.set_age(ROOT, Some(HOUR_MS));
+        site.set_age(hot, None);
+        site.set_age(slow, Some(3 * HOUR_MS));
+        site.settle();
+        site.cluster.wait_ms(HOUR_MS);
+        let late = write("late");
+        let moved = || {
+            site.settle();
+            [early, late].map(|files| files.map(|file| site.is_on_hdd(file)))
+        };
+        assert_eq!(moved(), [[false, false, true], [false; 3]]);
+        site.cluster.wait_ms(2 * HOUR_MS);
+        assert_eq!(moved(), [[false, true, true], [false, false, true]]);
+        site.set_age(hot, Some(0));
+        assert_eq!(moved(), [[true; 3], [true, false, true]]);
+        assert_eq!(site.cluster.violations(), 0);
+    }
+}
+
+#[test]
+fn ageing_reads_only_what_is_new_or_due() {
+    let [small, large] = [20, 200].map(|count| {
+        let site = AgeingSite::new();
+        let hot = site.cluster.mkdir(ROOT, "hot", 0);
+        site.set_age(ROOT, Some(HOUR_MS));
+        site.set_age(hot, None);
+        let fill = |prefix: &str| {
+            for number in 0..count {
+                for parent in [ROOT, hot] {
+                    let dir = site.cluster.mkdir(parent, &format!("{prefix}-{number}"), 0);
+                    site.write_files(dir, prefix, 1);
+                }
+            }
+            site.write_files(ROOT, prefix, count);
+        };
+        fill("moved");
+        site.cluster.wait_ms(HOUR_MS);
+        let due = site.write_files(ROOT, "due", 3);
+        site.cluster.wait_ms(HOUR_MS / 2);
+        fill("young");
+        site.settle();
+
+        site.write_files(ROOT, "new", 1);
+        site.write_files(hot, "new", 1);
+        site.cluster.wait_ms(HOUR_MS / 2);
+        let cost = site.settle();
+        assert!(due.into_iter().all(|file| site.is_on_hdd(file)));
+        cost
+    });
+    assert_eq!(small, large);
+}
+
+#[test]
+fn a_file_of_another_shard_moves_under_the_policy_of_its_new_directory() {
+    let site = AgeingSite::new();
+    let cluster = &site.cluster;
+    let (scratch, archive) = (cluster.mkdir(ROOT, "a", 1), cluster.mkdir(ROOT, "b", 2));
+    site.set_age(archive, Some(HOUR_MS));
+    let file = cluster.write(scratch, "f");
+    cluster.wait_ms(HOUR_MS);
+    site.settle();
+    assert!(!site.is_on_hdd(file));
+    cluster.begin_move(scratch, archive, "f");
+    cluster.end_transaction();
+    let files = vec![(archive, file)];
+    cluster.must(file.shard(), WatchFiles { files });
+    site.settle();
+    assert!(site.is_on_hdd(file));
+}
+
+#[test]
+fn files_wait_for_room_and_get_another_look_after_a_new_block() {
+    let site = AgeingSite::new();
+    let cluster = &site.cluster;
+    let set_hard_disks = |state| (5..=8).for_each(|disk| cluster.set_state(DiskId(disk), state));
+    site.set_age(ROOT, Some(0));
+    let file = cluster.write(ROOT, "f");
+    cluster.wait_ms(HOUR_MS);
+    set_hard_disks(DiskState::NoWrite);
+    for _ in 0..3 {
+        assert!(site.try_round().is_some_and(|it| it.contains("with room")));
+    }
+    set_hard_disks(DiskState::Active);
+    site.settle();
+    assert!(site.is_on_hdd(file));
+
+    let is_queued = || {
+        let (dir, after, limit) = (ROOT, None, 1);
+        let page = cluster.read(file.shard(), &ShardQuery::FlashQueue { dir, after, limit });
+        matches!(page, Ok(ShardReply::FlashQueue(page)) if !page.files.is_empty())
+    };
+    assert!(!is_queued());
+    let Ok(ShardReply::Usage(seen)) = cluster.read(file.shard(), &ShardQuery::Usage) else {
+        panic!("no counters");
+    };
+    cluster.lose(cluster.blocks(file)[0].disk_id);
+    let extent = run(extent_at(cluster, file, 0)).unwrap().unwrap();
+    run(cluster.repair_extent(file, &extent, &[0])).unwrap();
+    // A collector that has looked before the new block cannot take the file out of its queue.
+    let (listed, _) = run(cluster.list_attributes(ROOT, None)).unwrap();
+    let late = SettleFlashQueues {
+        seen: seen.changed,
+        queues: vec![ROOT],
+        files: vec![(ROOT, QueuedFile::of_inode(&listed[0]).unwrap())],
+    };
+    cluster.must(file.shard(), late);
+    assert!(is_queued());
+    site.settle();
+    assert!(!is_queued());
+}
+
+#[test]
+fn a_file_that_arrives_at_any_moment_of_a_round_is_not_forgotten() {
+    for moment in 250..290 {
+        let site = AgeingSite::new();
+        site.set_age(ROOT, Some(0));
+        site.write_files(ROOT, "first", 1);
+        site.settle();
+        site.write_files(ROOT, "second", 1);
+        let cluster = &site.cluster;
+        let start = cluster.queries.get() + cluster.changes.get();
+        let write = |cluster: &TestCluster| _ = cluster.write(ROOT, "late");
+        cluster
+            .meanwhile
+            .replace(vec![(start + moment, Box::new(write))]);
+        for _ in 0..4 {
+            cluster.wait_ms(1_000);
+            site.run_round();
+        }
+        assert!(
+            site.is_on_hdd(cluster.lookup(ROOT, "late").unwrap()),
+            "{moment}"
+        );
+    }
+}
