@@ -7,14 +7,13 @@ use std::path::PathBuf;
 use eggs_client::fold_tree;
 use eggs_client::snapshot::{DigestDetail, MerkleDigest, TreeFingerprint};
 use eggs_proto::{DEPTH_MAX, InodeKind, Name};
-use futures::TryStreamExt as _;
-use futures::future::try_join_all;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::OnceCell;
 
 use crate::{DirectoryListing, NodeRef, SyncCause, TreeNode, join_name};
 
-/// For more names, a listing is cheaper than their lookups.
-const LOOKUPS_MAX: usize = 32;
+/// So many lookups run at once. Together they take about as long as a page of a listing.
+const LOOKUPS_PARALLEL: usize = 32;
 /// Most entries that [`FormerContent`] remembers.
 const FORMER_ENTRIES_MAX: usize = 1 << 20;
 /// It is cheaper to send a smaller file again than to search for it, in bytes.
@@ -44,17 +43,25 @@ pub(crate) async fn find_entries<'a>(
     names: impl ExactSizeIterator<Item = &'a Name>,
 ) -> Result<DirectoryListing, SyncCause> {
     let entries = dir.in_cluster().map_or(0, |it| it.attributes.size) as usize;
-    if names.len() > LOOKUPS_MAX || names.len() * 4 > entries {
+    // A lookup costs as much as so many listed entries.
+    let weight = if names.len() > LOOKUPS_PARALLEL {
+        32
+    } else {
+        4
+    };
+    if names.len() * weight > entries {
         return dir.list_entries().await;
     }
     let find = async |name: &Name| {
         Ok::<_, SyncCause>(dir.find_entry(name).await?.map(|it| (name.clone(), it)))
     };
-    Ok(try_join_all(names.map(find))
-        .await?
-        .into_iter()
-        .flatten()
-        .collect())
+    let found = stream::iter(names)
+        .map(find)
+        .buffer_unordered(LOOKUPS_PARALLEL);
+    found
+        .try_filter_map(async |entry| Ok(entry))
+        .try_collect()
+        .await
 }
 
 /// Lists the names that may differ between two directories. A missing one counts as empty.

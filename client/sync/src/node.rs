@@ -140,9 +140,14 @@ impl TreeNode {
         self.in_cluster().map(|it| it.attributes.inode)
     }
 
+    /// The inode of which this node of a snapshot is a copy.
+    pub fn original(&self) -> Option<InodeId> {
+        self.in_cluster()?.original
+    }
+
     /// The inode number of a file with several names. It stays the same from snapshot to snapshot.
     pub fn link_number(&self) -> Option<u64> {
-        let original = self.in_cluster().and_then(|it| it.original);
+        let original = self.original();
         self.links
             .map(|links| original.map_or(links.file.1, InodeId::get))
     }

@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** a snapshot is recorded from one cut. After a failure, the client begins another.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -12,11 +13,12 @@ use eggs_proto::shard::{
 };
 use eggs_proto::snapshot::{RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotStage};
 use eggs_proto::tree::TreeSums;
-use eggs_proto::{CallError, DIRTY_NAMES, GroupId, Refusal, ShardId};
+use eggs_proto::{CallError, DIRTY_NAMES, GroupId, InodeId, Refusal, ShardId};
 use futures::future::join_all;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::dirty::find_dirty_sources;
 use super::pacer::RowPacer;
 use super::{CaptureTarget, SnapshotProgress, record_tree};
 use crate::client::Client;
@@ -127,6 +129,40 @@ impl Client {
             }
             tracing::info!(%error, "recording the snapshot again, from a new cut");
         }
+    }
+
+    /// Returns the directories at and above all changes of a tree since one of its snapshots. It
+    /// leaves out directories that are new. It takes time for each change, and all writers of the
+    /// cluster wait briefly, as for a snapshot.
+    ///
+    /// Returns `None` if the caller has to compare the whole tree: for example if another snapshot
+    /// has begun since, or below feature level 2.
+    ///
+    /// # Errors
+    /// `Denied` for a restricted identity, and the [common errors](crate#errors). A retry is safe.
+    pub async fn find_changed_directories(
+        &self,
+        since: SnapshotId,
+    ) -> Result<Option<BTreeSet<InodeId>>, ClientError> {
+        // The recorder of a later snapshot removes the notes of the changes before it.
+        let is_last = async || {
+            let catalog = self.snapshot_catalog(since.tree).await?;
+            Ok::<_, ClientError>(catalog.last_root == Some(since.root))
+        };
+        if !self.map().level.permits(&DIRTY_NAMES) || !is_last().await? {
+            return Ok(None);
+        }
+        let pinned = PinnedCluster {
+            client: self,
+            cut: Box::pin(self.take_cut(CutPurpose::Snapshot)).await?,
+            pacer: RowPacer::default(),
+        };
+        let found = tokio::select! {
+            found = find_dirty_sources(&pinned, since) => found,
+            never = pinned.keep_pins(since) => match never {},
+        };
+        self.release_cut(&pinned.cut).await;
+        if is_last().await? { found } else { Ok(None) }
     }
 
     async fn begin_snapshot(

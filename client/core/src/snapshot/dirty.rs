@@ -48,34 +48,66 @@ impl DirtyTree {
     }
 }
 
+/// What all shards know of the changes in a tree.
+#[derive(Default)]
+struct DirtyMembers {
+    /// `None` if they cannot tell in which directories the changes are.
+    members: Option<Vec<InheritedMember>>,
+    previous: Option<TreeSums>,
+    rows: RowsByShard,
+}
+
 /// Asks all shards for their dirty rows. Returns no tree if the snapshot has to compare all names.
 pub(super) async fn find_dirty<T: CaptureTarget>(
     target: &T,
     snapshot: SnapshotId,
 ) -> Result<(Option<DirtyTree>, RowsByShard), T::Error> {
-    let pages = run_all(target.tracking_shards(), |shard| {
-        read_pages(target, snapshot, shard)
-    });
-    let (mut rows, mut members) = (RowsByShard::new(), Vec::new());
-    let (mut previous, mut is_complete) = (None, true);
-    for (shard, page) in pages.await?.into_iter().flatten() {
-        if let Some(batch) = page.rows {
-            rows.entry(shard).or_default().push(batch);
-        }
-        members.extend(page.members);
-        previous = previous.or(page.previous);
-        is_complete &= page.is_complete;
-    }
-    // A changed file with hard links may have names anywhere.
-    let Some(previous) = previous.filter(|_| is_complete && members.iter().all(has_parent)) else {
-        return Ok((None, rows));
+    let found = read_members(target, snapshot).await?;
+    let Some((previous, members)) = found.previous.zip(found.members) else {
+        return Ok((None, found.rows));
     };
     let directories = find_ancestors(target, snapshot, members).await?;
     let tree = DirtyTree {
         previous,
         directories,
     };
-    Ok((Some(tree), rows))
+    Ok((Some(tree), found.rows))
+}
+
+/// The sources of the directories at and above all changes since the last snapshot, which is
+/// published. Returns `None` if the shards cannot tell.
+pub(super) async fn find_dirty_sources<T: CaptureTarget>(
+    target: &T,
+    last: SnapshotId,
+) -> Result<Option<BTreeSet<InodeId>>, T::Error> {
+    let Some(members) = read_members(target, last).await?.members else {
+        return Ok(None);
+    };
+    let directories = find_ancestors(target, last, members).await?;
+    let top = directories.contains_key(&last.root).then_some(last.tree);
+    let below = directories.values().flat_map(|it| it.children.values());
+    Ok(Some(below.copied().chain(top).collect()))
+}
+
+async fn read_members<T: CaptureTarget>(
+    target: &T,
+    snapshot: SnapshotId,
+) -> Result<DirtyMembers, T::Error> {
+    let shards = target.tracking_shards();
+    let mut is_complete = !shards.is_empty();
+    let pages = run_all(shards, |shard| read_pages(target, snapshot, shard));
+    let (mut found, mut members) = (DirtyMembers::default(), Vec::new());
+    for (shard, page) in pages.await?.into_iter().flatten() {
+        if let Some(batch) = page.rows {
+            found.rows.entry(shard).or_default().push(batch);
+        }
+        members.extend(page.members);
+        found.previous = found.previous.or(page.previous);
+        is_complete &= page.is_complete;
+    }
+    // A changed file with hard links may have names anywhere.
+    found.members = (is_complete && members.iter().all(has_parent)).then_some(members);
+    Ok(found)
 }
 
 pub(super) const fn has_parent(member: &InheritedMember) -> bool {

@@ -4,10 +4,11 @@
 //! leads towards a snapshot that an interrupted run may have been sending.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use eggs_client::fold_tree;
-use eggs_proto::Name;
+use eggs_proto::{InodeId, Name};
 use eggs_sync::SyncSide::{Source, Target};
 use eggs_sync::{
     EntryPair, NodeRef, SyncCause, TreeNode, has_same_content, is_temporary, join_name,
@@ -56,13 +57,28 @@ impl ChangedEntry {
     }
 }
 
+/// The last snapshot of a directory.
+pub(super) struct BaseSnapshot {
+    pub(super) root: NodeRef,
+    /// Its directories at and above all later changes, if the cluster knows them.
+    pub(super) changed: Option<BTreeSet<InodeId>>,
+}
+
 /// Compares the directory `live` with its snapshot. `unsent` has the roots of the snapshots that a
 /// mirror may have been sending.
 pub(super) async fn inspect_tree(
-    base: Option<NodeRef>,
+    base: Option<BaseSnapshot>,
     live: NodeRef,
     unsent: &[NodeRef],
 ) -> MirrorResult<TreeState> {
+    let (base, changed) = base.map_or((None, None), |it| (Some(it.root), it.changed));
+    let is_untouched = |base: Option<&TreeNode>, live: &TreeNode| {
+        let same = base
+            .and_then(TreeNode::original)
+            .filter(|it| live.inode() == Some(*it));
+        same.zip(changed.as_ref())
+            .is_some_and(|(dir, changed)| !changed.contains(&dir))
+    };
     let (has_changed, foreign) = (Cell::new(false), RefCell::new(None));
     if let Some(base) = base
         .as_ref()
@@ -75,7 +91,7 @@ pub(super) async fn inspect_tree(
     }
     let enter = async |(path, base, live): (PathBuf, Option<NodeRef>, NodeRef)| {
         let mut below = Vec::new();
-        if foreign.borrow().is_some() {
+        if foreign.borrow().is_some() || is_untouched(base.as_deref(), &live) {
             return Ok(((), below));
         }
         let on_directory =

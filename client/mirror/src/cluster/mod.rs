@@ -19,7 +19,7 @@ use eggs_sync::{
     BaseTree, ContentCheck, ExtraEntries, FormerContent, NodeRef, OwnerRule, SyncCause, SyncError,
     SyncSide, SyncTarget, Synchronizer, TreeNode, check_nesting,
 };
-use foreign::{TreeState, inspect_tree};
+use foreign::{BaseSnapshot, TreeState, inspect_tree};
 
 use crate::error::MirrorSide::{Source, Target};
 use crate::error::{MirrorError, MirrorResult, is_lost_entry};
@@ -241,9 +241,19 @@ impl ClusterRound<'_> {
         Ok(())
     }
 
+    async fn open_with_changes(&self, snapshot: &SnapshotSummary) -> MirrorResult<BaseSnapshot> {
+        let (tree, root) = (self.dir(), root_of(snapshot));
+        let client = &self.target.client;
+        let changed = Box::pin(client.find_changed_directories(SnapshotId { tree, root })).await;
+        Ok(BaseSnapshot {
+            root: self.target.open_node(root).await?,
+            changed: changed.map_err(Target.failed("read", &self.target.address))?,
+        })
+    }
+
     async fn refuse_foreign(&self) -> MirrorResult<TreeState> {
         let base = match &self.base {
-            Some(base) => Some(self.target.open_snapshot(base).await?),
+            Some(base) => Some(self.open_with_changes(base).await?),
             None => None,
         };
         let (live, target) = (
@@ -493,7 +503,7 @@ impl ClusterRound<'_> {
             return Ok(());
         };
         let (then, now) = (
-            self.target.open_snapshot(newest).await?,
+            self.open_with_changes(newest).await?,
             self.target.open_node(tree).await?,
         );
         if inspect_tree(Some(then), now, &[]).await? == TreeState::Unchanged {
