@@ -2,6 +2,12 @@
 //!
 //! The check lists the oldest snapshot of a tree, and compares each further one with the one
 //! before. Both fail if a directory has another number of entries than it was recorded with.
+//!
+//! A comparison skips the subtrees that both snapshots share. Shards keep an inode for a range of
+//! snapshots, so a subtree that is whole in its first and in its last snapshot is whole between
+//! them. The check therefore also lists each subtree that leaves, and the whole newest snapshot.
+
+use std::pin::pin;
 
 use eggs_client::snapshot::SnapshotInfo;
 use eggs_client::{Client, ClientError};
@@ -16,29 +22,51 @@ pub(super) async fn check_snapshots(client: &Client) -> Result<(usize, Vec<Findi
     let trees = list_trees(client).await?;
     let (mut count, mut findings) = (0, Vec::new());
     for tree in trees {
-        let mut whole = None;
-        for info in list_published(client, tree).await? {
-            count += 1;
-            let mut walked = walk_snapshot(client, whole, info.id.root).await;
-            if whole.is_some() && walked.as_ref().is_err_and(is_damage) {
-                // The earlier snapshot may have been deleted meanwhile.
-                walked = walk_snapshot(client, None, info.id.root).await;
+        let listed = list_published(client, tree).await?;
+        count += listed.len();
+        // The snapshots from this one on have only been compared.
+        let mut first_unproven = 0;
+        for (at, info) in listed.iter().enumerate() {
+            let previous = listed[first_unproven..at].last().map(|it| it.id.root);
+            let mut is_whole = is_walkable(client, previous, info.id.root).await?;
+            if is_whole && previous.is_some() && at + 1 == listed.len() {
+                is_whole = is_walkable(client, None, info.id.root).await?;
             }
-            match walked {
-                Ok(()) => whole = Some(info.id.root),
-                Err(error) if is_damage(&error) => {
-                    let listed = list_published(client, tree).await?;
-                    if listed.iter().any(|still| still.id == info.id) {
-                        let detail = "a directory of this snapshot lacks an entry or an inode";
-                        let finding = Finding::new(FindingCode::SnapshotDamaged, detail);
-                        findings.push(finding.with_name(tree.to_catalog(), info.name));
-                    }
-                }
-                Err(error) => return Err(error),
+            if !is_whole {
+                // Any of these may be the cause, and one may have been deleted meanwhile.
+                let suspects = &listed[first_unproven..=at];
+                let damaged = find_damaged(client, suspects).await?;
+                first_unproven = at + usize::from(damaged.first() == Some(&info));
+                let left = list_published(client, tree).await?;
+                let is_left = |it: &&SnapshotInfo| left.iter().any(|still| still.id == it.id);
+                findings.extend(damaged.into_iter().rev().filter(is_left).map(report_damage));
             }
         }
     }
     Ok((count, findings))
+}
+
+/// Lists whole snapshots from the last one backwards, until an earlier one than that is whole.
+/// Returns the others in that order.
+async fn find_damaged<'a>(
+    client: &Client,
+    suspects: &'a [SnapshotInfo],
+) -> Result<Vec<&'a SnapshotInfo>, ClientError> {
+    let mut damaged = Vec::new();
+    for (age, info) in suspects.iter().rev().enumerate() {
+        if !is_walkable(client, None, info.id.root).await? {
+            damaged.push(info);
+        } else if age > 0 {
+            break;
+        }
+    }
+    Ok(damaged)
+}
+
+fn report_damage(info: &SnapshotInfo) -> Finding {
+    let detail = "a directory of this snapshot lacks an entry or an inode";
+    let finding = Finding::new(FindingCode::SnapshotDamaged, detail);
+    finding.with_name(info.id.tree.to_catalog(), info.name.clone())
 }
 
 async fn list_published(client: &Client, tree: InodeId) -> Result<Vec<SnapshotInfo>, ClientError> {
@@ -49,16 +77,35 @@ async fn list_published(client: &Client, tree: InodeId) -> Result<Vec<SnapshotIn
     }
 }
 
-async fn walk_snapshot(
+/// Returns false if a directory is damaged or gone.
+async fn is_walkable(
     client: &Client,
-    whole: Option<InodeId>,
+    previous: Option<InodeId>,
     root: InodeId,
-) -> Result<(), ClientError> {
-    let mut directories = std::pin::pin!(client.diff_snapshots(whole, root));
-    while directories.try_next().await?.is_some() {}
-    Ok(())
+) -> Result<bool, ClientError> {
+    match walk_changes(client, previous, root).await {
+        Err(ClientError::SnapshotDamaged { .. }) => Ok(false),
+        Err(error) if error.is_not_found() => Ok(false),
+        walked => walked.map(|()| true),
+    }
 }
 
-fn is_damage(error: &ClientError) -> bool {
-    error.is_not_found() || matches!(error, ClientError::SnapshotDamaged { .. })
+/// Lists what is new below a frozen directory, and the subtrees that have left it.
+async fn walk_changes(
+    client: &Client,
+    previous: Option<InodeId>,
+    root: InodeId,
+) -> Result<(), ClientError> {
+    let mut directories = pin!(client.diff_snapshots(previous, root));
+    while let Some(dir) = directories.try_next().await? {
+        let left = dir.entries.iter().filter_map(|entry| entry.old.as_ref());
+        for top in left
+            .map(|it| it.attributes.inode)
+            .filter(|it| it.is_directory())
+        {
+            let mut below = pin!(client.diff_snapshots(None, top));
+            while below.try_next().await?.is_some() {}
+        }
+    }
+    Ok(())
 }

@@ -1,7 +1,7 @@
 //! Compares two frozen trees, directory by directory.
 //!
-//! The shards leave out the files that two snapshots of one tree share. So the comparison sends
-//! requests for each directory, but transfers only what differs.
+//! The shards leave out the files and the whole subtrees that two snapshots of one tree share. So
+//! the comparison lists only the directories at and above a change.
 
 use std::collections::BTreeMap;
 
@@ -48,8 +48,8 @@ struct OpenDiff {
 impl Client {
     /// Compares two frozen directories and all below them. Without an old one, all is new.
     ///
-    /// The stream has an item for each directory of the new tree, parents before their children.
-    /// It does not descend into removed directories.
+    /// The stream has an item for each directory of the new tree that may differ, parents before
+    /// their children. It does not descend into removed directories.
     ///
     /// # Errors
     /// As [`Client::list_frozen`]. An error ends the stream.

@@ -301,7 +301,8 @@ pub struct FrozenEntry {
 pub enum FrozenSelection {
     All,
     /// If this frozen directory is a copy of the same directory in a snapshot of the same tree, the
-    /// page leaves out files that were recorded once for both. It must be on the same shard.
+    /// page leaves out files that were recorded once for both. If the snapshots share the whole
+    /// subtree, it leaves out all entries. The directory must be on the same shard.
     UnlessIn(InodeId),
     /// All entries, but of a file with a digest only [`EntryDetails::Hashed`].
     Digests,

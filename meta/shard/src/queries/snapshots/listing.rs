@@ -145,6 +145,11 @@ pub(crate) fn list_frozen(
         FrozenSelection::All | FrozenSelection::Digests => None,
     };
     let other = other.filter(|other| other.series == dir.series);
+    // A change gives each directory above it a new copy (ADR 113).
+    if other.is_some_and(|other| other.number == dir.number) {
+        let (entries, next) = (Vec::new(), None);
+        return Ok(ShardReply::FrozenEntries(FrozenPage { entries, next }));
+    }
     let is_shared = |FoundEntry { first, record }: FoundEntry| {
         !record.inode.is_directory() && other.is_some_and(|other| record.is_in(first, other.number))
     };
