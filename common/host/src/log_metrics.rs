@@ -36,6 +36,11 @@ impl Collector for LogMetrics {
                 "Flushes of the log, which all groups of a process share",
                 &all.flushes,
             ),
+            (
+                "eggs_raft_scanned_rows",
+                "Rows of the metadata that scans and batches of lookups have read",
+                &all.scanned_rows,
+            ),
         ] {
             let counter = ConstCounter::new(value.load(Ordering::Relaxed));
             counter.encode(encoder.encode_descriptor(

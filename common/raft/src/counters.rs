@@ -1,4 +1,4 @@
-//! What the logs of this process have written, for its metrics.
+//! What the groups of this process have written and read, for its metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -8,6 +8,7 @@ pub static LOG_COUNTERS: LogCounters = LogCounters {
     deferred_entries: AtomicU64::new(0),
     commands: AtomicU64::new(0),
     flushes: AtomicU64::new(0),
+    scanned_rows: AtomicU64::new(0),
 };
 
 /// Numbers since the start of the process.
@@ -20,6 +21,8 @@ pub struct LogCounters {
     pub commands: AtomicU64,
     /// Flushes of the log, which all groups share.
     pub flushes: AtomicU64,
+    /// Rows of the states that scans and batches of lookups have read. Each scan counts one more.
+    pub scanned_rows: AtomicU64,
 }
 
 /// Why a leader proposes an entry.

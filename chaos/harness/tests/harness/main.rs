@@ -22,6 +22,7 @@ mod disks_move;
 mod fsck_fixes_damage;
 mod fsck_is_clean;
 mod full_metadata_disk;
+mod growth;
 mod host_names;
 mod identities;
 mod identity_model;

@@ -25,7 +25,8 @@ impl Client {
             created: Time(0),
         };
         loop {
-            let limit = 64 << (history.len() / 64).min(6);
+            // A page also has the old versions of the next names, so the first one is short.
+            let limit = (4 * history.len()).clamp(8, 4096) as u32;
             let VersionPage { versions, more } =
                 self.list_versions(dir, Some(after), limit).await?;
             let seen = versions.len();

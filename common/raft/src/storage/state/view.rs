@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::storage::kv::{DB, ReadOptions, SnapshotWithThreadMode, is_incomplete};
@@ -13,6 +14,7 @@ use super::compaction::RUN_ROWS_MIN;
 use super::db::INSTALLING;
 use super::group_cache::GroupCache;
 use super::write_buffer::WriteBuffer;
+use crate::LOG_COUNTERS;
 
 /// A scan that takes longer than this for each row has lost time at deleted ones.
 const ROW_TIME: Duration = Duration::from_micros(10);
@@ -229,11 +231,19 @@ impl StoreRead for GroupView<'_> {
     }
 
     fn get_many(&self, table: Table, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Fault> {
+        (LOG_COUNTERS.scanned_rows).fetch_add(keys.len() as u64, Ordering::Relaxed);
         Over::new(&StoredRows(self), &self.pending.changes).get_many(table, keys)
     }
 
     fn scan(&self, scan: Scan<'_>, visit: &mut Visit<'_>) -> Result<(), Fault> {
-        Over::new(&StoredRows(self), &self.pending.changes).scan(scan, visit)
+        let mut rows = 1;
+        let scanned =
+            Over::new(&StoredRows(self), &self.pending.changes).scan(scan, &mut |key, value| {
+                rows += 1;
+                visit(key, value)
+            });
+        (LOG_COUNTERS.scanned_rows).fetch_add(rows, Ordering::Relaxed);
+        scanned
     }
 }
 
