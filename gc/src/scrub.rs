@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_client::ClientError;
 use eggs_proto::{
-    BlockState, DiskId, Extent, ExtentBlock, ExtentBody, InodeId, LOCATE_BLOCKS_MAX, SHARD_COUNT,
-    ShardId,
+    BlockState, DiskId, Extent, ExtentBlock, ExtentBody, InodeId, InodeKind, LOCATE_BLOCKS_MAX,
+    SHARD_COUNT, ShardId,
 };
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
@@ -143,7 +143,10 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
             if self.items >= BATCH_ITEMS {
                 return Ok(position);
             }
-            self.add_file(file).await?;
+            // A shard refuses to list the extents of a symlink, and logs that.
+            if file.kind() == InodeKind::File {
+                self.add_file(file).await?;
+            }
             position.after = Some(file.get());
         }
         Ok(if pages.has_more {
