@@ -45,9 +45,8 @@ class Meter:
         before, began = read_counters(*self.addresses), time.monotonic()
         work()
         seconds, counts = time.monotonic() - began, read_counters(*self.addresses) - before
-        # These come from timers: the end of a deferral, totals, and the collector.
+        # These come from timers: the end of a deferral, and totals.
         counts["entries"] -= counts["deferred entries"] + counts["server ReportTrees"] + counts["server SettleTrees"]
-        counts["entries"] -= 3 * counts["server GarbageErased"]
         return counts, seconds
 
     def demand(self, name, what, value, limit, counts):
@@ -245,6 +244,9 @@ def main():
             if not meter.misses:
                 break
         misses += meter.misses
+        if group is idle:
+            # The collector would clean up after one job while the next one is being counted.
+            run(f"eggscli --cluster-secret-file {args.cluster}/secret/cluster gc pause collect")
     sys.exit("\n".join(misses) or None)
 
 
