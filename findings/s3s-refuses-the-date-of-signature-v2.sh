@@ -1,8 +1,7 @@
 #!/bin/sh
 # s3s 0.17.0 refuses a correct signature of version 2 if the request has its date in `x-amz-date`, also with `enable_sig_v2`.
 # Version 2 writes that header as an HTTP date, but s3s parses it in the format of version 4, and answers 400 "invalid x-amz-date".
-# The same date in the header `Date` passes. s3s 0.14.1 accepted both. Here an accepted request ends with 501, because the
-# service has no operations.
+# The same date in the header `Date` passes. Here an accepted request ends with 501, because the service has no operations.
 #
 # Seen with Rust 1.100 on Linux, x86-64. Needs cargo, a C compiler as linker, and openssl.
 set -eu
