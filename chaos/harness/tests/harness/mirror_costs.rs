@@ -130,6 +130,22 @@ fn commits_of_a_snapshot_and_of_its_copy_follow_the_change() -> Result<()> {
     Ok(())
 }
 
+/// The check of the finished copy cannot see this change, because the mirror would overwrite it.
+#[test]
+fn mirror_refuses_to_overwrite_a_change_deep_in_its_target() -> Result<()> {
+    let script = r#"
+        eggscli mkdir -p /source/a/b/c /source/other
+        for round in 1 2 3; do
+            eggscli write /source/a/b/c/file $round; eggscli snapshot create /source $round
+            [ $round = 3 ] || eggscli mirror /source /target
+        done
+        eggscli write /target/a/b/c/file foreign
+        exits 1 'another program has changed' eggscli mirror /source /target
+        [ "$(eggscli cat /target/a/b/c/file)" = foreign ]
+    "#;
+    CostBench::start()?.bash(script).map(drop)
+}
+
 #[test]
 fn append_and_resumed_run_read_only_what_is_new() -> Result<()> {
     let bench = CostBench::start()?;

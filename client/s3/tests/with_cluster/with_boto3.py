@@ -1,10 +1,14 @@
 """What programs do with S3, by boto3. Fails with the first thing that is not as S3 has it."""
 
+import base64
+import email.utils
 import hashlib
+import hmac
 import http.client
 import os
 import sys
 import threading
+import time
 import tomllib
 import urllib.error
 import urllib.parse
@@ -12,7 +16,10 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import boto3
+from botocore.auth import S3SigV4Auth, S3SigV4QueryAuth
+from botocore.awsrequest import AWSRequest
 from botocore.config import Config
+from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
 
 ENDPOINT = os.environ["S3_ENDPOINT"]
@@ -266,6 +273,36 @@ def signatures():
     refused("InvalidAccessKeyId", connect("nobody").list_buckets)
 
 
+def signatures_cover_headers():
+    """A header needs a place in the signature, or the same value in the signed query."""
+    address = signed("put_object", {"Bucket": "data", "Key": "covered"}).split("?")[0]
+    credentials = Credentials("writer", KEYS["writer"])
+
+    def status(signer, query, added):
+        request = AWSRequest("PUT", address + query)
+        signer(credentials, "s3", "us-east-1").add_auth(request)
+        return send(request.url, b"", dict(request.headers) | added)[0]
+
+    for signer in S3SigV4Auth, S3SigV4QueryAuth:
+        assert status(signer, "", {}) == 200
+        assert status(signer, "", {"x-amz-meta-a": "1"}) == 403
+        assert status(signer, "?x-amz-meta-a=1", {"x-amz-meta-a": "2"}) == 403
+        assert status(signer, "?x-amz-meta-a=1", {"x-amz-meta-a": "1"}) == 200
+        assert status(signer, "?x-amz-meta-a=3", {}) == 200
+        assert s3.head_object(Bucket="data", Key="covered")["Metadata"] == {"a": "3"}
+
+
+def version_2_signatures_expire():
+    address = signed("put_object", {"Bucket": "data", "Key": "dated"}).split("?")[0]
+    for minutes, expected in (0, 200), (-10, 200), (-16, 403), (20, 403):
+        date = email.utils.formatdate(time.time() + 60 * minutes, usegmt=True)
+        text = f"PUT\n\ntext/plain\n{date}\n/data/dated"
+        signature = base64.b64encode(hmac.digest(KEYS["writer"].encode(), text.encode(), "sha1")).decode()
+        headers = {"Date": date, "Content-Type": "text/plain", "Authorization": f"AWS writer:{signature}"}
+        status, answer = send(address, b"x", headers)
+        assert status == expected and (status == 200 or b"RequestTimeTooSkewed" in answer), (minutes, answer)
+
+
 def rights():
     s3.create_bucket(Bucket="shared")
     s3.put_object(Bucket="shared", Key="bucket/object", Body=b"for all")
@@ -345,7 +382,8 @@ def snapshots():
     refused("BucketNotEmpty", s3.delete_bucket, Bucket="past")
 
 
-STEPS = (buckets, objects, conditions, listings, copies, two_servers, uploads, versions, signatures, rights, broken, connections, before_snapshots)
+STEPS = (buckets, objects, conditions, listings, copies, two_servers, uploads, versions, signatures, signatures_cover_headers,
+         version_2_signatures_expire, rights, broken, connections, before_snapshots)
 for step in (snapshots,) if sys.argv[1:] == ["snapshots"] else STEPS:
     step()
     print(f"{step.__name__}: as S3 has it")
