@@ -100,8 +100,24 @@ const WORK_ON_EVERYTHING: &str = "
     page dashboard/deleted?path=/removed
 ";
 
+/// Like [`SMALL_WORK`], for a file whose extents grow in number. One of 10 TB has 150,000.
+const WORK_ON_A_LONG_FILE: &str = "
+    stat $MOUNT/long/file
+    read_page 0
+    read_page $(($(stat -c %s $MOUNT/long/file) / 4096 - 1))
+    head -c 16384 /dev/zero | tr '\\0' x >>$MOUNT/long/file
+    eggscli mv /long/file /small/away; eggscli mv /small/away /long/file
+    eggscli snapshot create --no-digest /long s$n
+    eggscli snapshot delete /long s$n
+    eggscli rm /long/file; eggscli undelete /long/file
+    eggscli du /long
+";
+/// Extents of a tenth of that file. A reader fetches a whole page of them.
+const TENTH_EXTENTS: u32 = 300;
+
 const FUNCTIONS: &str = r#"
     page() { curl -fsS -b cookies "http://$HTTP/api/v1/$1" >/dev/null; }
+    read_page() { dd if="$MOUNT/long/file" of=/dev/null bs=4096 skip="$1" count=1 status=none; }
     mirror() { eggscli mirror /tree "eggsfs://$REGISTRY/mirrored" --target-secret-file "$CLUSTER/secret/client"; }
 "#;
 
@@ -136,7 +152,8 @@ impl GrowingSite {
 
     fn run_script(&self, script: &str) -> Result<()> {
         let (http, registry) = (self.cluster.http(), self.cluster.registry());
-        let whole = format!("HTTP={http} REGISTRY={registry}{FUNCTIONS}{script}");
+        let mount = self.cluster.mount().display().to_string();
+        let whole = format!("HTTP={http} REGISTRY={registry} MOUNT={mount}{FUNCTIONS}{script}");
         run_bash(&self.cluster, &whole)
             .map(drop)
             .context(script.to_owned())
@@ -169,6 +186,11 @@ impl GrowingSite {
              eggscli rm $(ls data{first}/removed | sed s,^,/removed/,)
              eggscli snapshot create /tree filled{first}; mirror"
         ))
+    }
+
+    fn add_extents(&self, tenths: std::ops::Range<u32>) -> Result<()> {
+        let bytes = tenths.len() as u32 * TENTH_EXTENTS * 16384;
+        self.run_script(&format!("head -c {bytes} /dev/urandom >>$MOUNT/long/file"))
     }
 
     /// The rows that the shards have scanned, and their requests from clients.
@@ -213,11 +235,29 @@ fn commands_and_pages_cost_what_they_are_about() -> Result<()> {
     let site = GrowingSite::start()?;
     let small = split_scripts(SMALL_WORK).map(|script| (script, 12));
     let large = split_scripts(WORK_ON_EVERYTHING).map(|script| (script, 110));
-    let (scripts, tenths_max): (Vec<_>, Vec<u64>) = large.chain(small).unzip();
+    check_growth(&site, large.chain(small), GrowingSite::add_data)
+}
+
+#[test]
+fn work_on_a_part_of_a_file_costs_the_same_at_any_length() -> Result<()> {
+    let site = GrowingSite::start()?;
+    site.run_script("eggscli mkdir /long; eggscli policy set /long extent 16K=2+1")?;
+    let scripts = split_scripts(WORK_ON_A_LONG_FILE).map(|script| (script, 12));
+    let whole = [("eggscli cat /long/file >/dev/null", 110)];
+    check_growth(&site, scripts.chain(whole), GrowingSite::add_extents)
+}
+
+/// Each script comes with the tenths of its first cost that it may take beside ten times the data.
+fn check_growth(
+    site: &GrowingSite,
+    scripts: impl Iterator<Item = (&'static str, u64)>,
+    add_tenths: fn(&GrowingSite, std::ops::Range<u32>) -> Result<()>,
+) -> Result<()> {
+    let (scripts, tenths_max): (Vec<_>, Vec<_>) = scripts.unzip();
     let [mut before, mut after] = [(); 2].map(|()| vec![[u64::MAX; 2]; scripts.len()]);
-    site.add_data(0..1)?;
+    add_tenths(site, 0..1)?;
     (0..FIRST_RUNS).try_for_each(|run| site.measure_run(run, &scripts, &mut before))?;
-    site.add_data(1..10)?;
+    add_tenths(site, 1..10)?;
     let mut excesses = String::new();
     for run in FIRST_RUNS..RUNS_MAX {
         site.measure_run(run, &scripts, &mut after)?;

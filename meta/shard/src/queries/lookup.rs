@@ -19,10 +19,13 @@ pub(crate) fn find_dentry(read: StateReader<'_>, dir: InodeId, name: &Name) -> O
     if dir.is_read_only() {
         return frozen::find_dentry(read, dir, name);
     }
-    read.directory(dir)?;
-    let record = match read.dentry(dir, name)? {
-        None if name.is_catalog() => return catalog_dentry(read, dir),
-        found => found.ok_or(Refusal::NotFound)?,
+    // A dentry proves that its directory exists, which saves a lookup in the store.
+    let Some(record) = read.dentry(dir, name)? else {
+        read.directory(dir)?;
+        return match name.is_catalog() {
+            true => catalog_dentry(read, dir),
+            false => Err(Refusal::NotFound.into()),
+        };
     };
     let inode = match record.inode() {
         Some(inode) if planted(Bug::ReaderIgnoresLock) => inode,
