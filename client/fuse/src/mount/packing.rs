@@ -73,12 +73,29 @@ fn pack_names(fs: &FileSystem) {
     fs.mount.names.lock().shrink_tables();
 }
 
-/// Makes glibc return memory to the system if `work` says that it has freed much. jemalloc does
-/// that by itself (ADR 120).
+/// Makes jemalloc return memory to the system if `work` says that it has freed much. By itself, it
+/// takes up to twenty seconds for that, and longer on a busy host (ADR 120).
+#[cfg(feature = "jemalloc")]
+#[allow(unsafe_code)]
+fn with_trimmed_heap(work: impl FnOnce() -> bool) {
+    use std::ptr::null_mut;
+
+    /// 4096 is `MALLCTL_ARENAS_ALL`.
+    const PURGE_ALL: &std::ffi::CStr = c"arena.4096.purge";
+    if work() {
+        // SAFETY: the name ends with a NUL, and this command neither reads nor writes a value.
+        unsafe {
+            tikv_jemalloc_sys::mallctl(PURGE_ALL.as_ptr(), null_mut(), null_mut(), null_mut(), 0);
+        }
+    }
+}
+
+/// Makes glibc return memory to the system if `work` says that it has freed much.
 ///
 /// `malloc_trim` leaves the free end of each thread's arena, which only `free` can shrink. So the
 /// threshold for that is low meanwhile. Setting it stops glibc from raising its thresholds, so they
 /// end at the values that it would reach.
+#[cfg(not(feature = "jemalloc"))]
 #[allow(unsafe_code)]
 #[cfg_attr(not(target_env = "gnu"), expect(unused_variables))]
 fn with_trimmed_heap(work: impl FnOnce() -> bool) {
