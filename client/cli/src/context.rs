@@ -138,8 +138,9 @@ pub(crate) fn parse_relative(text: &OsStr) -> Result<std::path::PathBuf, VerbFai
 /// Says what a directory needs that takes the place of another one.
 pub(crate) fn advise_identities(path: &str) {
     eprintln!(
-        "eggscli: identities, quotas and policies stay with the old directory. If {path} replaces \
-         a team's, type `eggscli access identity issue NAME --root={path} FILE` with its former options"
+        "eggscli: identities, quotas and policies are not copied. If {path} replaces the directory \
+         of a team, type `eggscli access identity issue NAME --root={path} FILE` with its former \
+         options"
     );
 }
 
