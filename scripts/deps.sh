@@ -125,6 +125,12 @@ for part in "$@"; do
     rclone)
         need rclone rclone
         ;;
+    seaweedfs)
+        need_conda weed seaweedfs=4.18
+        ;;
+    minio)
+        need_conda minio minio-server=2025.01.20.14.49.07
+        ;;
     ceph)
         for part in mon mgr osd mds fuse; do need ceph-$part ceph-$part; done
         ;;

@@ -288,18 +288,27 @@ static int reserve_name(struct eggsfs_draft *draft, struct eggs_name name)
 	return err;
 }
 
+/* The S3 server removes a directory whose access time is 0 together with its last object. */
+static bool may_be_removed(struct inode *dir)
+{
+	struct timespec64 atime, mtime, ctime;
+
+	eggs_get_times(dir, &atime, &mtime, &ctime);
+	return !i_size_read(dir) || (!atime.tv_sec && !atime.tv_nsec);
+}
+
 /*
  * Few programs look at the result of close. So if the shard may refuse the identity of the mount, or
- * another host may remove the empty directory, open reserves a name there that no reader sees.
+ * another host may remove the directory, open reserves a name there that no reader sees.
  */
 static int guard_directory(struct eggsfs_draft *draft)
 {
 	struct inode *dir = draft->dir;
-	bool may_be_empty = !i_size_read(dir) && !atomic_read(&eggsfs_inode_of(dir)->drafts);
+	bool may_go = may_be_removed(dir) && !atomic_read(&eggsfs_inode_of(dir)->drafts);
 	char text[32];
 	int len;
 
-	if (!may_be_empty && !draft->fs->cluster.is_restricted)
+	if (!may_go && !draft->fs->cluster.is_restricted)
 		return 0;
 	len = scnprintf(text, sizeof(text), ".eggsfs-%llx", draft->content.transient.file);
 	return reserve_name(draft, (struct eggs_name){ dir->i_ino, text, len });

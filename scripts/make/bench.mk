@@ -82,9 +82,13 @@ bench-failover: bench-programs ## the time without a leader after kill -9, hand-
 	$(BENCH) failover --kills $(KILLS)
 
 bench-interfaces: WHEEL = --release
-bench-interfaces: $(MEASURED_TARGET) python-install ## library, mount, Python and S3 beside SeaweedFS (ARGS="listing [KEYS]" for that part alone); needs root and micromamba
-	@test -x $(CARGO_TARGET_DIR)/seaweedfs/bin/weed || micromamba create -q -y -p $(CARGO_TARGET_DIR)/seaweedfs -c conda-forge seaweedfs=4.18
-	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh client/python/benchmarks/interfaces.sh $(PYTHON) $(CARGO_TARGET_DIR)/seaweedfs/bin/weed $(ARGS)
+bench-interfaces: $(MEASURED_TARGET) python-install ## library, mount, Python and S3 beside SeaweedFS; needs root and micromamba
+	@scripts/deps.sh seaweedfs
+	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh client/python/benchmarks/interfaces.sh $(PYTHON) $(EGGSFS_CACHE)/weed/bin/weed
+
+bench-s3: $(MEASURED_TARGET) ## uploads, downloads and a listing beside SeaweedFS and MinIO; needs root and micromamba; S3="--keys 10000" for less
+	@scripts/deps.sh seaweedfs minio
+	PATH="$(MEASURED_BIN):$$PATH" $(RECORD) scripts/with-cluster.sh client/s3/benchmarks/run.sh $(S3)
 
 bench-kmod: $(MEASURED_TARGET) uml ## compares the kernel client with the FUSE client in one guest
 	UML=$(UML) PROGRAMS=$(MEASURED_BIN) PARTS=bench FIGURES_FD=3 $(RECORD) sh -c 'kmod/test.sh 3>&1 1>&2'

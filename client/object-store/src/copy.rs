@@ -2,7 +2,8 @@
 
 use eggs_client::{ClientError, EntryName, Refusal, RenameEntry, Replace};
 
-use crate::directories::{RACES_MAX, RemovalCause};
+use crate::directories::RACES_MAX;
+use crate::empty_directories::RemovalCause;
 use crate::object_error::{is_missing_path, key_error};
 use crate::{BadKey, FoundObject, ObjectError, ObjectKey, ObjectTree, PutCondition};
 
@@ -20,7 +21,7 @@ impl ObjectTree {
     ) -> Result<FoundObject, ObjectError> {
         let properties = self.describe_object(&mut from).await?;
         let mut writer = self.begin_object(to, &properties).await?;
-        writer.copy_from(&from, 0..from.version.size).await?;
+        writer.copy_whole(self, &from).await?;
         if let Some(record) = &from.record {
             writer.set_digest(record.digest.clone(), &self.parts_of(&from).await?);
         }
@@ -28,6 +29,9 @@ impl ObjectTree {
     }
 
     /// Renames an object atomically: readers see it under exactly one of the keys.
+    ///
+    /// A symlink would lead elsewhere under another key. So its target is copied instead, and the
+    /// link is deleted afterwards.
     ///
     /// # Errors
     /// `NotFound` without a source, `Exists` if the target is taken under `Replace::Never`,
@@ -44,13 +48,17 @@ impl ObjectTree {
         }
         for _ in 0..RACES_MAX {
             // Directories have names as well, but are no objects.
-            self.find_object(from).await?;
-            let dir = self.find_directory(from.directories()).await;
-            let source = EntryName::new(
-                dir.map_err(key_error(from))?
-                    .ok_or_else(|| from.not_found())?,
-                from.name().clone(),
-            );
+            let object = self.find_object(from).await?;
+            let dir = self.find_own_directory(from).await?;
+            let source = EntryName::new(dir.ok_or_else(|| from.not_found())?, from.name().clone());
+            if object.link.is_some() && from != to {
+                let condition = match replace {
+                    Replace::Never => PutCondition::Absent,
+                    Replace::Files | Replace::Exchange => PutCondition::Always,
+                };
+                Box::pin(self.copy(object, to, condition)).await?;
+                return self.remove(from).await;
+            }
             let dir = self.ensure_directory(to).await?;
             let name = to.name().clone();
             let target = EntryName { dir, name };

@@ -105,8 +105,8 @@ impl ObjectTree {
     /// `Failed` beyond 65,536 versions. Also the [common errors](crate#errors). A retry is safe.
     pub async fn history(&self, key: &ObjectKey) -> Result<KeyHistory, ObjectError> {
         let before = self.current_object(key).await?;
-        let dir = self.find_directory(key.directories()).await;
-        let dir = dir.map_err(key_error(key))?;
+        let route = self.follow_to_directory(key.directories()).await;
+        let dir = route.map_err(key_error(key))?.map(|route| route.dir());
         self.history_in(dir.filter(|_| !key.is_directory()), key, before)
             .await
     }
@@ -163,11 +163,14 @@ impl ObjectTree {
                 VersionKind::Marker => return marker(VersionId::Marker(old.inode), old),
                 VersionKind::NullMarker => return marker(VersionId::Null, old),
                 VersionKind::Version | VersionKind::Discarded => {
-                    let version = match self.client.stat(old.inode).await {
+                    let own = match self.client.stat(old.inode).await {
                         Err(error) if error.is_not_found() => return Ok(None),
-                        found => found.map_err(key_error(&key))?.content().into(),
+                        found => found.map_err(key_error(&key))?,
                     };
-                    FoundObject::new(key.to_owned(), old.inode, version, old.key.created.into())
+                    let (version, named) = (own.content().into(), old.key.created.into());
+                    let mut object = FoundObject::new(key.to_owned(), old.inode, version, named);
+                    object.mtime = own.mtime;
+                    object
                 }
             },
         };
@@ -273,7 +276,10 @@ impl ObjectTree {
         // The first content of a file has the id of the file. When it is replaced it gets another
         // one, which only the shard knows.
         let is_first = found.inode == version.id && !found.inode.is_directory();
-        let wanted = FoundObject { version, ..found };
+        let wanted = match found.version == version {
+            true => found,
+            false => found.as_earlier(version),
+        };
         let size = match (is_same, is_first) {
             (true, _) => size,
             (false, false) => return Ok(None),

@@ -84,6 +84,11 @@ impl ObjectKey {
         ObjectError::InTheWay { key }
     }
 
+    pub(crate) fn linked_error(&self) -> ObjectError {
+        let key = self.to_string();
+        ObjectError::Linked { key }
+    }
+
     /// The name of the file or directory.
     pub(crate) const fn name(&self) -> &Name {
         &self.name

@@ -7,13 +7,13 @@
 
 use std::collections::VecDeque;
 
-use eggs_client::proto::LIST_ENTRIES_MAX;
-use eggs_client::{InodeId, NameScope, SortedEntry, SortedListing, SortedPage};
+use eggs_client::{ClientError, NameScope, Refusal};
 use futures::future::{BoxFuture, FutureExt as _, try_join_all};
 
-use crate::directories::{is_directory, is_implicit, listing_of};
-use crate::key::{KEY_BYTES_MAX, split_names, text_of};
+use crate::directory_pages::{DirectoryPages, ListedName};
+use crate::key::{KEY_BYTES_MAX, split_names};
 use crate::object_error::key_error;
+use crate::route::KeyRoute;
 use crate::{FoundObject, KeyHistory, ObjectError, ObjectKey, ObjectTree, Versioning};
 
 /// Entries of a directory that are looked into at the same time.
@@ -83,23 +83,16 @@ struct TreeWalk {
     levels: Vec<WalkLevel>,
 }
 
-/// A directory that is being listed.
+/// A directory that the walk is in.
 struct WalkLevel {
-    /// Its key with a `/` at the end; empty for that of the tree.
-    path: String,
-    /// Relative to it. `None` if the listing begins before the key of the directory itself.
-    after: Option<Vec<u8>>,
-    /// The request for the next page; `None` at the end.
-    listing: Option<SortedListing>,
-    dir: InodeId,
-    page: VecDeque<SortedEntry>,
+    names: DirectoryPages,
     ready: VecDeque<WalkStep>,
 }
 
 /// An entry that was looked into.
 enum WalkStep {
     Entry(KeyEntry),
-    Directory(WalkLevel),
+    Directory(DirectoryPages),
 }
 
 impl ObjectTree {
@@ -190,131 +183,82 @@ impl TreeWalk {
         let (Ok(way), ..=KEY_BYTES_MAX) = (way, prefix.len()) else {
             return Ok(());
         };
-        if let Some(dir) = self
-            .tree
-            .find_directory(&way)
-            .await
-            .map_err(key_error(&prefix))?
-        {
-            let mut level = self.new_level(dir, path.to_owned(), begin, after);
-            level.fetch_page(&self.tree, self.wanted).await?;
-            self.levels.push(level);
+        let route = self.tree.follow_to_directory(&way).await;
+        if let Some(route) = route.map_err(key_error(&prefix))? {
+            let mut names = DirectoryPages::new((path.to_owned(), route), begin, after, self.scope);
+            names.fetch_page(&self.tree, self.wanted).await?;
+            self.levels.push(names.into());
         }
         Ok(())
     }
 
-    fn new_level(
-        &self,
-        dir: InodeId,
-        path: String,
-        begin: &str,
-        after: Option<&[u8]>,
-    ) -> WalkLevel {
-        let from = after.map_or(Vec::new(), |after| {
-            match after.iter().position(|byte| *byte == b'/') {
-                Some(slash) => after[..=slash].to_vec(), // the directory that leads there
-                None => [after, &[0]].concat(),
-            }
-        });
-        let listing = SortedListing {
-            prefix: begin.into(),
-            from,
-            scope: self.scope,
-            ..listing_of(dir, 0)
-        };
-        WalkLevel {
-            path,
-            after: after.map(<[u8]>::to_vec),
-            listing: Some(listing),
-            dir,
-            page: VecDeque::new(),
-            ready: VecDeque::new(),
-        }
-    }
-
     async fn next_entry(&mut self) -> Result<Option<KeyEntry>, ObjectError> {
-        while let Some(level) = self.levels.last_mut() {
-            match level.ready.pop_front() {
-                Some(WalkStep::Entry(entry)) => {
-                    self.wanted = self.wanted.saturating_sub(1);
-                    return Ok(Some(entry));
+        while let Some(WalkLevel { names, ready }) = self.levels.last_mut() {
+            let is_plain = |name: &mut ListedName| {
+                self.scope == NameScope::Current && !matches!(name, ListedName::Directory(..))
+            };
+            let entry = match ready.pop_front() {
+                Some(WalkStep::Entry(entry)) => entry,
+                Some(WalkStep::Directory(below)) => {
+                    self.levels.push(below.into());
+                    continue;
                 }
-                Some(WalkStep::Directory(below)) => self.levels.push(below),
-                None => match level.page.front() {
-                    Some(entry) if self.scope == NameScope::Current && !is_directory(entry) => {
-                        let entry = level.page.pop_front();
-                        let object = entry.and_then(|entry| level.object_of(&entry));
-                        let step = object.map(KeyEntry::Object).map(WalkStep::Entry);
-                        level.ready.extend(step);
+                None => match names.page.pop_front_if(is_plain) {
+                    Some(ListedName::Object(object)) => KeyEntry::Object(object),
+                    Some(ListedName::Vacant(_) | ListedName::Directory(..)) => continue,
+                    None => {
+                        self.refill_level().await?;
+                        continue;
                     }
-                    Some(_) => self.look_ahead().await?,
-                    None if level.listing.is_none() => drop(self.levels.pop()),
-                    None => _ = level.fetch_page(&self.tree, self.wanted).await?,
                 },
-            }
+            };
+            self.wanted = self.wanted.saturating_sub(1);
+            return Ok(Some(entry));
         }
         Ok(None)
     }
 
-    /// Looks into the next entries of the last directory.
-    async fn look_ahead(&mut self) -> Result<(), ObjectError> {
+    /// Looks into the next names of the last directory, or fetches more, or leaves it.
+    async fn refill_level(&mut self) -> Result<(), ObjectError> {
         let Some(mut level) = self.levels.pop() else {
             return Ok(());
         };
-        let count = match self.wanted {
-            0 => AHEAD,
-            wanted => wanted.min(AHEAD),
-        };
-        let entries: Vec<_> = level.page.drain(..count.min(level.page.len())).collect();
-        let looks = entries
-            .iter()
-            .map(|entry| self.classify_entry(&level, entry));
-        let steps = try_join_all(looks.collect::<Vec<_>>()).await?;
-        level.ready.extend(steps.into_iter().flatten());
+        let names = &mut level.names;
+        if !names.page.is_empty() {
+            let count = match self.wanted {
+                0 => AHEAD,
+                wanted => wanted.min(AHEAD),
+            };
+            let next = Vec::from_iter(names.page.drain(..count.min(names.page.len())));
+            let looks = next.into_iter().map(|name| self.classify_name(names, name));
+            let steps = try_join_all(looks.collect::<Vec<_>>()).await?;
+            level.ready.extend(steps.into_iter().flatten());
+        } else if names.has_more_pages() {
+            names.fetch_page(&self.tree, self.wanted).await?;
+        } else {
+            return Ok(());
+        }
         self.levels.push(level);
         Ok(())
     }
 
-    /// What an entry of a directory is to the listing.
-    async fn classify_entry(
+    /// What a name of a directory is to the listing.
+    async fn classify_name(
         &self,
-        level: &WalkLevel,
-        entry: &SortedEntry,
+        names: &DirectoryPages,
+        name: ListedName,
     ) -> Result<Option<WalkStep>, ObjectError> {
-        let Some(name) = text_of(&entry.name) else {
-            return Ok(None);
+        let (key, object) = match name {
+            ListedName::Directory(path, route) => {
+                return self.classify_directory(names, path, route).await;
+            }
+            ListedName::Object(object) => (ObjectKey::new(&object.key), Some(object)),
+            ListedName::Vacant(key) => (ObjectKey::new(&key), None),
         };
-        let Some(dentry) = entry.dentry.filter(|_| is_directory(entry)) else {
-            return self.classify_file(level, entry, name).await;
-        };
-        let path = format!("{}{name}/", level.path);
-        let after = level.after.as_deref();
-        let after = after.and_then(|after| after.strip_prefix(name.as_bytes())?.strip_prefix(b"/"));
-        let mut below = self.new_level(dentry.inode, path.clone(), "", after);
-        if !self.is_rolled {
-            below
-                .fetch_page(&self.tree, self.wanted.min(AHEAD_NAMES))
-                .await?;
-            return Ok(Some(WalkStep::Directory(below)));
-        }
-        if after.is_some_and(<[u8]>::is_empty) {
-            return Ok(None); // the listing goes on behind this prefix
-        }
-        let is_explicit = below.fetch_page(&self.tree, 1).await? && after.is_none();
-        let is_shown = is_explicit || self.has_entry(below).await?;
-        Ok(is_shown.then_some(WalkStep::Entry(KeyEntry::Prefix(path))))
-    }
-
-    async fn classify_file(
-        &self,
-        level: &WalkLevel,
-        entry: &SortedEntry,
-        name: &str,
-    ) -> Result<Option<WalkStep>, ObjectError> {
-        let object = level.object_of(entry);
-        let found = match (self.scope, ObjectKey::new(&format!("{}{name}", level.path))) {
+        let found = match (self.scope, key) {
             (NameScope::WithOld, Ok(key)) => {
-                let history = self.tree.history_in(Some(level.dir), &key, object).await?;
+                let dir = Some(names.route.dir());
+                let history = self.tree.history_in(dir, &key, object).await?;
                 (!history.entries.is_empty()).then_some(KeyEntry::History(history))
             }
             (NameScope::Current, _) | (_, Err(_)) => object.map(KeyEntry::Object),
@@ -322,55 +266,55 @@ impl TreeWalk {
         Ok(found.map(WalkStep::Entry))
     }
 
+    async fn classify_directory(
+        &self,
+        above: &DirectoryPages,
+        path: String,
+        route: KeyRoute,
+    ) -> Result<Option<WalkStep>, ObjectError> {
+        let name = &path.as_bytes()[above.path.len()..];
+        let after = above.after.as_deref();
+        let after = after.and_then(|after| after.strip_prefix(name));
+        let mut below = DirectoryPages::new((path.clone(), route), "", after, self.scope);
+        if !self.is_rolled {
+            let wanted = self.wanted.min(AHEAD_NAMES);
+            below.fetch_page(&self.tree, wanted).await?;
+            return Ok(Some(WalkStep::Directory(below)));
+        }
+        if after.is_some_and(<[u8]>::is_empty) {
+            return Ok(None); // the listing goes on behind this prefix
+        }
+        let is_explicit = match below.fetch_page(&self.tree, 1).await {
+            // `ls` also shows a directory that it may not enter.
+            Err(ObjectError::Failed {
+                cause: ClientError::Refused(Refusal::Denied(_)),
+                ..
+            }) => true,
+            fetched => fetched?,
+        };
+        let is_shown = is_explicit && after.is_none() || self.has_entry(below).await?;
+        Ok(is_shown.then_some(WalkStep::Entry(KeyEntry::Prefix(path))))
+    }
+
     /// Returns true if a listing of a directory is not empty.
-    fn has_entry(&self, level: WalkLevel) -> BoxFuture<'static, Result<bool, ObjectError>> {
+    fn has_entry(&self, names: DirectoryPages) -> BoxFuture<'static, Result<bool, ObjectError>> {
         let mut walk = Self {
             tree: self.tree.clone(),
             scope: self.scope,
             is_rolled: true,
             wanted: 1,
-            levels: vec![level],
+            levels: vec![names.into()],
         };
         async move { Ok(walk.next_entry().await?.is_some()) }.boxed()
     }
 }
 
-impl WalkLevel {
-    /// Fetches the next page: at least `wanted` names, and twice as many as the last time. Returns
-    /// true if the directory exists and is not implicit.
-    async fn fetch_page(&mut self, tree: &ObjectTree, wanted: usize) -> Result<bool, ObjectError> {
-        let Some(mut listing) = self.listing.take() else {
-            return Ok(false);
-        };
-        let is_first = listing.limit == 0;
-        let wanted = u32::try_from(wanted).unwrap_or(u32::MAX);
-        listing.limit = (listing.limit * 2).max(wanted).clamp(1, LIST_ENTRIES_MAX);
-        let SortedPage {
-            own,
-            own_xattr,
-            entries,
-            more,
-        } = match tree.client.list_sorted(listing.clone()).await {
-            Err(error) if error.is_not_found() => return Ok(false), // removed meanwhile
-            page => page.map_err(key_error(&self.path))?,
-        };
-        if is_first && self.after.is_none() && listing.prefix.is_empty() && !self.path.is_empty() {
-            let object = FoundObject::of_directory(&self.path, &own, own_xattr.as_deref());
-            let step = object.map(KeyEntry::Object).map(WalkStep::Entry);
-            self.ready.extend(step);
-        }
-        if let Some(last) = entries.last().filter(|_| more) {
-            listing.from = last.next_from();
-            self.listing = Some(listing);
-        }
-        self.page = entries.into();
-        Ok(!is_implicit(&own))
-    }
-
-    /// The object of an entry, if it is a file with a name that a key can have.
-    fn object_of(&self, entry: &SortedEntry) -> Option<FoundObject> {
-        let key = [self.path.as_str(), text_of(&entry.name)?].concat();
-        FoundObject::of_file(key, entry.dentry.as_ref()?, entry.xattr.as_deref())
+impl From<DirectoryPages> for WalkLevel {
+    /// Takes a directory whose first page is there.
+    fn from(mut names: DirectoryPages) -> Self {
+        let own = names.own.take().map(|own| KeyEntry::Object(*own));
+        let ready = own.map(WalkStep::Entry).into_iter().collect();
+        Self { names, ready }
     }
 }
 

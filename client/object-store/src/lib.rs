@@ -30,8 +30,9 @@
 //! | attributes | extended attributes, see [`ObjectProperties`] |
 //! | old versions | those of the name, kept as the directory's policy says |
 //!
-//! Symlinks and special files are no objects, and no key leads through a symlink: a program cannot
-//! leave its tree.
+//! A symlink that stays within the tree reads and lists as its target. A write or a deletion acts
+//! on the link itself. Other symlinks and special files are no objects, so a program cannot leave
+//! its tree.
 //!
 //! **Invariant:** an object becomes visible whole, under its key, or not at all.
 //!
@@ -41,9 +42,10 @@
 //!
 //! Each call lists its own variants of [`ObjectError`]. Any call that sends a request can return
 //! `Failed`, with one of the [common errors](eggs_client#errors) of the client. That section also
-//! explains retries. Calls that write or delete a key have three more:
+//! explains retries. Calls that write or delete a key have four more:
 //!
 //! - `InTheWay`: `a` and `a/b` cannot both be objects. Delete the other one first.
+//! - `Linked`: the key leads through a symlink. Change the key of the target instead.
 //! - `Contended`: other clients keep changing the key or its directory. Retry later.
 //! - `NoTree`: the directory of the tree was removed. Open the tree again.
 //!
@@ -52,9 +54,13 @@
 #![warn(clippy::missing_errors_doc)]
 
 mod copy;
+mod description;
 mod directories;
+mod directory_pages;
+mod empty_directories;
 mod find;
 mod history;
+mod kept_rights;
 mod key;
 mod key_walk;
 mod object_error;
@@ -64,6 +70,7 @@ mod object_writer;
 mod properties;
 mod record;
 mod remove;
+mod route;
 mod store;
 mod subtrees;
 mod uploads;

@@ -23,9 +23,17 @@ pub enum ObjectError {
     NoTree { tree: String },
     /// EggsFS cannot hold both `a` and `a/b`.
     #[error(
-        "'{key}' cannot be written: a prefix of it is an object, or it is a directory with objects or settings"
+        "'{key}' cannot be written: a prefix of it is an object, or it is a directory with objects"
     )]
     InTheWay { key: String },
+    /// A directory would have to go, but a person has set or put something there.
+    #[error(
+        "'{path}' stays, because it has its own owner, mode, attributes, settings or snapshots, or is no regular file; remove it on a mount"
+    )]
+    Kept { path: String },
+    /// The change would reach the target of a symlink, which has another key.
+    #[error("'{key}' leads through a symlink; change the key of its target instead")]
+    Linked { key: String },
     #[error("the key '{key}' is invalid: {why}")]
     BadKey { key: String, why: BadKey },
     /// An attribute that EggsFS does not keep.

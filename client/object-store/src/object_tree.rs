@@ -1,12 +1,17 @@
 //! A directory of EggsFS whose files are objects.
 
 use std::fmt;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
 use std::sync::Arc;
 
 use derive_more::Display;
-use eggs_client::{Client, FollowLast, InodeId, NewAttributes, Refusal};
+use eggs_client::{
+    Client, ClientError, FileTime, FollowLast, InodeId, NewAttributes, Refusal, Resolved,
+};
 
-use crate::object_error::key_error;
+use crate::object_error::{is_missing_path, key_error};
+use crate::route::KeyRoute;
 use crate::uploads::SpoolDirectories;
 use crate::{KeyListing, KeyWalk, ObjectError, ObjectKey, Versioning};
 
@@ -54,6 +59,8 @@ pub struct ObjectTree {
     pub(crate) client: Client,
     /// The directory that keys begin in.
     pub(crate) root: InodeId,
+    /// The latest time at which a name on the path to it has got its inode.
+    pub(crate) named: FileTime,
     /// The directory that has the one for uploads.
     pub(crate) home: InodeId,
     pub(crate) spools: Arc<SpoolDirectories>,
@@ -75,6 +82,7 @@ impl ObjectTree {
             return Err(key_error(&path)(Refusal::NotDirectory.into()));
         }
         Ok(Self {
+            named: find_named(&client, path).await.map_err(key_error(&path))?,
             client,
             root: found.inode,
             home: found.inode,
@@ -120,12 +128,19 @@ impl ObjectTree {
 
     /// A subtree that still has the versioning of this tree.
     async fn enter_subtree(&self, key: &ObjectKey) -> Result<Self, ObjectError> {
-        let dir = self
-            .find_directory(&key.names())
-            .await
-            .map_err(key_error(key))?;
+        let (names, top) = (key.names(), self.top_route());
+        let found = match self.client.lookup_each(self.root, &names).await {
+            Err(error) if is_missing_path(&error) => return Err(key.not_found()),
+            found => found.map_err(key_error(key))?,
+        };
+        // A symlink is no subtree, because it could lead from one into another.
+        if !found.iter().all(|it| it.inode.is_directory()) {
+            return Err(key.not_found());
+        }
+        let route = found.into_iter().fold(top, KeyRoute::push_entry);
         Ok(Self {
-            root: dir.ok_or_else(|| key.not_found())?,
+            root: route.dir(),
+            named: route.named,
             path: format!("{}/{key}", self.path.trim_end_matches('/')),
             ..self.clone()
         })
@@ -139,6 +154,25 @@ impl ObjectTree {
     pub const fn root(&self) -> InodeId {
         self.root
     }
+}
+
+/// The latest time at which a name of a path has got its inode. A rename there gives all keys other
+/// content. Leaves out the names that the client's identity does not see.
+async fn find_named(client: &Client, path: &str) -> Result<FileTime, ClientError> {
+    let mut named = FileTime(0);
+    for part in Path::new(path).ancestors() {
+        let found = async {
+            let found = client.resolve(part.as_os_str().as_bytes(), FollowLast::No);
+            let Resolved { parent, name, .. } = found.await?;
+            client.lookup(parent, &name.ok_or(Refusal::NotFound)?).await
+        };
+        match found.await {
+            Ok(dentry) => named = named.max(dentry.created.into()),
+            Err(error) if error.is_retryable() => return Err(error),
+            Err(_) => {}
+        }
+    }
+    Ok(named)
 }
 
 impl fmt::Debug for ObjectTree {

@@ -1,16 +1,22 @@
 //! Writing an object.
 
 use std::ops::Range;
+use std::time::SystemTime;
 
 use eggs_client::{
-    AttributeChange, ClientError, FileWriter, InodeId, Publication, PublishTarget, Published,
-    Refusal, Replace, Xattr, XattrMode,
+    AclKind, ClientError, Dentry, FileTime, FileWriter, InodeId, InodeKind, NewAttributes,
+    OptionalResult as _, Publication, PublishTarget, Published, Refusal, Replace, Xattr, XattrMode,
 };
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::{BoxFuture, try_join, try_join_all};
 
-use crate::directories::{RACES_MAX, RemovalCause};
-use crate::object_error::{is_missing_path, key_error};
+use crate::description::{COMPARED_BYTES, ContentDescription};
+use crate::directories::RACES_MAX;
+use crate::empty_directories::RemovalCause;
+use crate::kept_rights::FileRights;
+use crate::object_error::key_error;
+use crate::properties::{describes_bytes, is_foreign};
 use crate::record::{StoredRecord, encode_parts};
+use crate::remove::expect_content;
 use crate::{
     BadKey, FoundObject, ObjectDigest, ObjectError, ObjectKey, ObjectProperties, ObjectRecord,
     ObjectTree, ObjectVersion, PartSummary, UploadId, Versioning,
@@ -48,6 +54,21 @@ pub struct ObjectWriter {
     is_sealed: bool,
     /// True if the file has its inode, and so outlives its directory.
     is_reserved: bool,
+    /// The time that the file's description names, if it has one.
+    mtime: Option<FileTime>,
+    /// The rights of the file, unless it replaces another one.
+    pub(crate) rights: FileRights,
+    /// True if the file has got an ACL, for a publication that was refused.
+    has_acl: bool,
+}
+
+/// What has a key when a writer is about to publish there.
+struct KeyOccupant {
+    /// The file or symlink that has the name.
+    inode: InodeId,
+    /// It is `None` if a symlink leads to no file.
+    object: Option<FoundObject>,
+    rights: FileRights,
 }
 
 impl ObjectTree {
@@ -82,6 +103,9 @@ impl ObjectTree {
             upload: None,
             is_sealed: false,
             is_reserved: false,
+            mtime: None,
+            rights: self.default_rights(),
+            has_acl: false,
         }
     }
 }
@@ -117,6 +141,29 @@ impl ObjectWriter {
         let reader = self.tree.open_reader(object).await?;
         let copied = self.file.append_from(&reader, range).await;
         copied.map_err(key_error(&object.key))
+    }
+
+    /// Appends a whole object of a tree of this cluster. A copy onto its own key also keeps the
+    /// extended attributes that people have given to the file. If it brings an old version back,
+    /// it gets the rights of that one.
+    ///
+    /// # Errors
+    /// As [`ObjectWriter::copy_from`].
+    pub async fn copy_whole(
+        &mut self,
+        tree: &ObjectTree,
+        object: &FoundObject,
+    ) -> Result<(), ObjectError> {
+        let is_own = (tree.root, &*object.key) == (self.tree.root, self.key.as_str());
+        if is_own && !object.inode.is_directory() {
+            let (client, file) = (&tree.client, object.inode);
+            let rights = async { tree.rights_of(&client.stat(file).await?).await };
+            let both = Box::pin(try_join(rights, client.xattrs(file))).await;
+            let (rights, xattrs) = both.map_err(|error| object.map_error(error))?;
+            self.xattrs.extend(xattrs.into_iter().filter(is_foreign));
+            self.rights = rights;
+        }
+        self.copy_from(object, 0..object.version.size).await
     }
 
     /// Gives the file its inode before content leaves the memory of the writer. Another client may
@@ -181,7 +228,8 @@ impl ObjectWriter {
         self.file.abort().await.map_err(key_error(&self.key))
     }
 
-    /// Makes the object visible, if the condition holds.
+    /// Makes the object visible, if the condition holds. If it replaces a file, it gets the owner,
+    /// the group, the mode and the ACL of that file.
     ///
     /// # Errors
     /// `Exists` or `Changed` if the condition fails; the caller may then try another one. Also the
@@ -192,6 +240,9 @@ impl ObjectWriter {
         condition: PutCondition,
     ) -> BoxFuture<'_, Result<FoundObject, ObjectError>> {
         Box::pin(async move {
+            if let PutCondition::Is(_) = condition {
+                self.follow_directory().await?; // the caller may have seen it in a newer directory
+            }
             for _ in 0..RACES_MAX {
                 let finished = match self.key.is_directory() {
                     true => self.mark_directory(condition).await?,
@@ -212,18 +263,8 @@ impl ObjectWriter {
         &mut self,
         condition: PutCondition,
     ) -> Result<Option<FoundObject>, ObjectError> {
-        match self.store_xattrs().await {
-            Err(error) if error.is_not_found() => return Ok(None),
-            sealed => sealed.map_err(key_error(&self.key))?,
-        }
         let size = self.len();
-        let name = self.key.name();
-        let unchanged = AttributeChange::default();
-        let published = match condition {
-            PutCondition::Always => self.file.publish_as(name, Replace::Files, unchanged).await,
-            PutCondition::Absent => self.file.publish_as(name, Replace::Never, unchanged).await,
-            PutCondition::Is(version) => self.publish_over(version).await,
-        };
+        let published = self.publish_under_key(condition).await;
         let key = self.key.to_string();
         let refusal = match published {
             Ok(file) => return Ok(Some(self.published_object(file, size))),
@@ -231,8 +272,8 @@ impl ObjectWriter {
             Err(error) => return Err(key_error(&key)(error)),
         };
         match (refusal, condition) {
-            (Refusal::Changed, _) => Err(ObjectError::Changed { key }),
-            (Refusal::NotFound, _) => Ok(None),
+            (Refusal::Changed, PutCondition::Is(_)) => Err(ObjectError::Changed { key }),
+            (Refusal::NotFound | Refusal::Changed, _) => Ok(None),
             (Refusal::Exists | Refusal::IsDirectory, _) => {
                 match self
                     .tree
@@ -247,38 +288,108 @@ impl ObjectWriter {
         }
     }
 
-    async fn publish_over(&mut self, before: ObjectVersion) -> Result<Published, ClientError> {
-        let names = self.key.names();
-        let found = match self.tree.client.lookup_names(self.tree.root, &names).await {
-            Err(error) if is_missing_path(&error) => return Err(Refusal::Changed.into()),
-            found => found?,
+    async fn publish_under_key(
+        &mut self,
+        condition: PutCondition,
+    ) -> Result<Published, ClientError> {
+        self.store_xattrs().await?;
+        let occupant = self.find_occupant().await?;
+        let object = occupant.as_ref().and_then(|it| it.object.as_ref());
+        let (replace, expected) = match (condition, object) {
+            (PutCondition::Always, _) => (Replace::Files, None),
+            (PutCondition::Absent, Some(_)) => return Err(Refusal::Exists.into()),
+            (PutCondition::Absent, None) => {
+                (Replace::Never, occupant.as_ref().map(|it| it.inode.into()))
+            }
+            (PutCondition::Is(version), Some(object)) if object.version == version => {
+                (Replace::Files, Some(expect_content(object)))
+            }
+            (PutCondition::Is(_), _) => return Err(Refusal::Changed.into()),
         };
-        let content = found.attributes.map(|attributes| attributes.content());
-        if content.map(ObjectVersion::from) != Some(before) {
-            return Err(Refusal::Changed.into());
+        let _turn = self.tree.guard_content(self.dir, expected).await?;
+        let (dir, name) = (self.dir, self.key.name().clone());
+        let target = match expected {
+            None => PublishTarget::Name { dir, name, replace },
+            Some(expected) => PublishTarget::Version {
+                dir,
+                name,
+                of: expected.inode,
+                content: expected.content,
+            },
+        };
+        let mut rights = occupant.map_or_else(|| self.rights.clone(), |it| it.rights);
+        match self.publish(target.clone(), &rights).await {
+            // An identity may be unable to give a file to another user. It may keep the file for
+            // itself if no user gains or loses the right to read by that.
+            Err(ClientError::Refused(Refusal::Denied(_)))
+                if rights.attributes.uid != self.tree.owner.uid && rights.is_readable_by_all() =>
+            {
+                rights.attributes.uid = self.tree.owner.uid;
+                self.publish(target, &rights).await
+            }
+            published => published,
         }
-        let expected = eggs_client::ExpectedFile {
-            inode: found.inode,
-            content,
+    }
+
+    /// Returns `None` if the name is free, or is that of a directory.
+    async fn find_occupant(&self) -> Result<Option<KeyOccupant>, ClientError> {
+        let (tree, name) = (&self.tree, self.key.name());
+        let dentry = match tree.find_entry(self.dir, name).await? {
+            Some(found) if found.attributes.is_none() && !found.inode.is_directory() => {
+                tree.client.lookup(self.dir, name).await.if_found()?
+            }
+            found => found,
         };
-        let _turn = self.tree.guard_content(self.dir, Some(expected)).await?;
-        let target = PublishTarget::Version {
-            dir: self.dir,
-            name: self.key.name().clone(),
-            of: found.inode,
-            content,
+        let Some(dentry) = dentry else {
+            return Ok(None);
         };
-        self.publish(target).await
+        Ok(match (dentry.inode.kind(), dentry.attributes) {
+            (InodeKind::File, Some(old)) => Some(KeyOccupant {
+                inode: dentry.inode,
+                object: FoundObject::of_file(self.key.to_string(), &dentry, None),
+                rights: tree.rights_of(&old).await?,
+            }),
+            (InodeKind::Symlink, _) => Some(Box::pin(self.describe_link(dentry)).await?),
+            (InodeKind::Directory, _) | (InodeKind::File, None) => None,
+        })
+    }
+
+    async fn describe_link(&self, link: Dentry) -> Result<KeyOccupant, ClientError> {
+        let tree = &self.tree;
+        let from = tree.follow_to_directory(self.key.directories()).await?;
+        let from = from.ok_or(Refusal::NotFound)?;
+        let to = tree.follow_link(&from, link).await?;
+        let old = to.as_ref().and_then(|to| to.file?.attributes);
+        let rights = match old.zip(to.as_ref()) {
+            Some((old, to)) => tree.rights_behind_link(&old, [&from, to]).await?,
+            None => self.rights.clone(),
+        };
+        let key = self.key.to_string();
+        Ok(KeyOccupant {
+            inode: link.inode,
+            object: to.and_then(|to| FoundObject::of_route(key, &to, Some(link.inode))),
+            rights,
+        })
     }
 
     pub(crate) async fn publish(
         &mut self,
         target: PublishTarget,
+        rights: &FileRights,
     ) -> Result<Published, ClientError> {
         self.store_xattrs().await?;
+        let acl = Some(rights.acl.0.clone()).filter(|acl| !acl.is_empty());
+        if acl.is_some() || self.has_acl {
+            self.has_acl = acl.is_some();
+            let (id, name) = (self.file.reserve_inode().await?, AclKind::Access.to_name());
+            self.tree.set_xattr(id, &name.to_string(), acl).await?;
+        }
         let publication = Publication {
             target,
-            attributes: self.tree.owner.of_file(),
+            attributes: NewAttributes {
+                mtime: self.mtime,
+                ..rights.attributes
+            },
             ctime: None,
         };
         self.file.publish(publication).await
@@ -290,10 +401,9 @@ impl ObjectWriter {
         size: u64,
     ) -> FoundObject {
         let version = ObjectVersion { id: inode, size };
-        FoundObject {
-            record: self.record.clone(),
-            ..FoundObject::new(self.key.to_string(), inode, version, created.into())
-        }
+        let mut object = FoundObject::new(self.key.to_string(), inode, version, created.into());
+        object.set_record(self.record.clone());
+        object
     }
 
     /// Gives the file its extended attributes, all at once, before it becomes visible.
@@ -303,10 +413,17 @@ impl ObjectWriter {
         }
         let id = self.file.reserve_inode().await?;
         let size = self.len();
+        let version = ObjectVersion { id, size };
         let record = self.record.clone();
-        let record = record
-            .map(|record| StoredRecord::encode(ObjectVersion { id, size }, record, Vec::new()));
-        let all = self.xattrs.iter().cloned().chain(record);
+        let record = record.map(|record| StoredRecord::encode(version, record, Vec::new()));
+        let is_described = self.xattrs.iter().any(|it| describes_bytes(&it.name));
+        self.mtime = is_described.then(date_now);
+        let mut description = None;
+        if let Some(mtime) = self.mtime {
+            let likeness = (mtime, &self.file.read_at(0, COMPARED_BYTES).await?[..]);
+            description = Some(ContentDescription::encode(version, likeness, &self.xattrs));
+        }
+        let all = self.xattrs.iter().cloned().chain(record).chain(description);
         let client = &self.tree.client;
         try_join_all(all.map(|xattr| client.set_xattr(id, xattr, XattrMode::Set))).await?;
         self.is_sealed = true;
@@ -364,7 +481,8 @@ impl ObjectWriter {
             let written = moved.write(&bytes.map_err(key_error(&self.key))?).await;
             written.map_err(key_error(&self.key))?;
         }
-        (self.dir, self.file, self.is_sealed) = (dir, moved, false);
+        (self.dir, self.file) = (dir, moved);
+        (self.is_sealed, self.has_acl) = (false, false);
         Ok(())
     }
 }
@@ -374,4 +492,9 @@ async fn has_inode(file: &mut FileWriter, key: &ObjectKey) -> Result<bool, Objec
         Err(error) if error.is_not_found() => Ok(false),
         reserved => reserved.map(|_| true).map_err(key_error(key)),
     }
+}
+
+fn date_now() -> FileTime {
+    let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    FileTime(since.as_nanos().try_into().unwrap_or(i64::MAX))
 }

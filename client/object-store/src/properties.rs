@@ -3,17 +3,19 @@
 
 use std::collections::BTreeMap;
 
-use eggs_client::proto::{XATTR_VALUE_BYTES_MAX, xattrs_fit};
+use eggs_client::proto::{XATTR_VALUE_BYTES_MAX, XattrNamespace, xattrs_fit};
 use eggs_client::{ClientError, InodeId, Refusal, Xattr, XattrMode, XattrName};
 use object_store::{Attribute, Attributes};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::description::{COMPARED_BYTES, ContentDescription, DESCRIPTION};
 use crate::object_error::key_error;
 use crate::record::{PARTS, RECORD, StoredRecord, decode_parts};
 use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree, PartSummary};
 
 const METADATA: &str = "user.object.";
+const HEADERS: &str = "user.http.";
 const EXPIRES: &str = "user.http.expires";
 const TAGS: &str = "user.object-tags";
 const NAMED: [(Attribute, &str); 5] = [
@@ -27,6 +29,9 @@ const NAMED: [(Attribute, &str); 5] = [
     (Attribute::ContentLanguage, "user.http.content-language"),
 ];
 
+/// What a writer stores besides the properties.
+const OWN_XATTRS: [&str; 3] = [RECORD, PARTS, DESCRIPTION];
+
 pub type ObjectTags = BTreeMap<String, String>;
 
 /// What a writer says about an object.
@@ -37,6 +42,8 @@ pub type ObjectTags = BTreeMap<String, String>;
 /// | `Cache-Control`, `Expires`, other `Content-*` | `user.http.cache-control` and so on |
 /// | metadata `key` | `user.object.key` |
 /// | tags | `user.object-tags`, a JSON object |
+///
+/// All but the content type and the tags end when a program changes the bytes of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObjectProperties {
     pub attributes: Attributes,
@@ -56,7 +63,7 @@ impl From<Attributes> for ObjectProperties {
 }
 
 impl ObjectProperties {
-    /// The extended attributes that stand for them. Leaves room for the record and the parts.
+    /// The extended attributes that stand for them. Leaves room for those that a writer adds.
     pub(crate) fn to_xattrs(&self, key: &ObjectKey) -> Result<Vec<Xattr>, ObjectError> {
         let bad = |attribute: String| ObjectError::BadAttribute {
             key: key.to_string(),
@@ -86,7 +93,7 @@ impl ObjectProperties {
         if !self.tags.is_empty() {
             all.push(new_xattr(TAGS, to_json(&self.tags)));
         }
-        let own = [RECORD, PARTS].map(|name| new_xattr(name, Vec::new()));
+        let own = OWN_XATTRS.map(|name| new_xattr(name, Vec::new()));
         let pairs = all.iter().chain(&own);
         if xattrs_fit(pairs.map(|xattr| (&xattr.name, xattr.value.as_slice()))) {
             Ok(all)
@@ -131,12 +138,18 @@ impl ObjectTree {
         object: &mut FoundObject,
     ) -> Result<ObjectProperties, ObjectError> {
         let all = self.client.xattrs(object.inode).await;
-        let all = all.map_err(|error| object.map_error(error))?;
+        let mut all = all.map_err(|error| object.map_error(error))?;
         if !object.inode.is_directory() {
             let mut found = all.iter();
             let found = found.find(|xattr| xattr.name.as_bytes() == RECORD.as_bytes());
             object.record =
                 found.and_then(|xattr| StoredRecord::of_file(&xattr.value, object.version));
+            let first_bytes = Box::pin(async {
+                let reader = self.open_reader(object).await?;
+                let bytes = reader.read_at(0, COMPARED_BYTES.min(object.version.size as usize));
+                bytes.await.map_err(|error| object.map_error(error))
+            });
+            ContentDescription::remove_outdated(&mut all, object, first_bytes).await?;
         }
         Ok(ObjectProperties::from_xattrs(&all))
     }
@@ -159,13 +172,18 @@ impl ObjectTree {
     /// Replaces all tags of an object in one step.
     ///
     /// # Errors
-    /// `NotFound` if the object was collected. Also the [common errors](crate#errors). A retry is
-    /// safe.
+    /// `NotFound` if the object was collected, `Linked` if its key leads through a symlink. Also
+    /// the [common errors](crate#errors). A retry is safe.
     pub async fn set_tags(
         &self,
         object: &FoundObject,
         tags: &ObjectTags,
     ) -> Result<(), ObjectError> {
+        let key = ObjectKey::new(&object.key)?;
+        if object.link.is_some() {
+            return Err(key.linked_error());
+        }
+        self.find_own_directory(&key).await?;
         let value = (!tags.is_empty()).then(|| to_json(tags));
         let set = self.set_xattr(object.inode, TAGS, value).await;
         set.map_err(|error| object.map_error(error))
@@ -235,15 +253,30 @@ impl ObjectTree {
 
     pub(crate) async fn clear_properties(&self, dir: InodeId) -> Result<(), ClientError> {
         let all = self.client.xattrs(dir).await?;
-        let is_property = |one: &&Xattr| {
-            ObjectProperties::from_xattrs(std::slice::from_ref(*one)) != Default::default()
-        };
-        let names: Vec<_> = all.iter().filter(is_property).collect();
+        let names: Vec<_> = all.iter().filter(|it| is_property(it)).collect();
         for Xattr { name, value: _ } in names {
             self.set_xattr(dir, &name.to_string(), None).await?;
         }
         Ok(())
     }
+}
+
+fn is_property(xattr: &Xattr) -> bool {
+    ObjectProperties::from_xattrs(std::slice::from_ref(xattr)) != Default::default()
+}
+
+/// Returns true for a property that holds only for the bytes with which it was written.
+pub(crate) fn describes_bytes(name: &XattrName) -> bool {
+    let has_prefix = |prefix: &str| name.as_bytes().starts_with(prefix.as_bytes());
+    has_prefix(METADATA) || has_prefix(HEADERS)
+}
+
+/// Returns true for an attribute that a person has given to a file, and that no object shows.
+pub(crate) fn is_foreign(xattr: &Xattr) -> bool {
+    let is_own = |name: &str| xattr.name.as_bytes() == name.as_bytes();
+    xattr.name.namespace() == XattrNamespace::User
+        && !(is_property(xattr) || describes_bytes(&xattr.name))
+        && !OWN_XATTRS.into_iter().chain([TAGS]).any(is_own)
 }
 
 pub(crate) fn xattr_name(name: &str) -> XattrName {

@@ -74,8 +74,8 @@ pub struct PartSummary {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct StoredRecord {
-    id: u64,
-    size: u64,
+    pub(crate) id: u64,
+    pub(crate) size: u64,
     pub(crate) record: ObjectRecord,
     /// The content of an object whose key ends with `/`.
     pub(crate) content: Vec<u8>,
@@ -96,6 +96,13 @@ impl StoredRecord {
     pub(crate) fn of_file(bytes: &[u8], version: ObjectVersion) -> Option<ObjectRecord> {
         let stored: Self = postcard::from_bytes(bytes).ok()?;
         ((stored.id, stored.size) == (version.id.get(), version.size)).then_some(stored.record)
+    }
+
+    /// The record of an earlier size of a file that has only grown since.
+    pub(crate) fn of_earlier(bytes: &[u8], now: ObjectVersion) -> Option<(u64, ObjectRecord)> {
+        let stored: Self = postcard::from_bytes(bytes).ok()?;
+        (stored.id == now.id.get() && stored.size < now.size)
+            .then_some((stored.size, stored.record))
     }
 
     /// The record of a directory. It holds the content itself, so it cannot be outdated.
@@ -144,7 +151,7 @@ pub(crate) fn decode_parts(bytes: &[u8], count: u32, size: u64) -> Option<Vec<Pa
     (parts.len() == count && total == u128::from(size)).then_some(parts)
 }
 
-fn encode(value: &impl Serialize) -> Vec<u8> {
+pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
     postcard::to_vec(value).expect("numbers and bytes can be encoded")
 }
 

@@ -1,8 +1,10 @@
 //! Deleting objects and versions.
 
+use eggs_client::proto::SpecialKind;
 use eggs_client::{
     AttributeChange, ClientError, CommitTurn, ContentStamp, DiscardVersion, ExpectedFile, InodeId,
-    MarkDeleted, MarkerKind, NewTime, Refusal, Replace, Time, UnlinkFile,
+    InodeKind, MarkDeleted, MarkerKind, NewTime, OptionalResult as _, Refusal, Replace, Time,
+    UnlinkFile,
 };
 use futures::future::BoxFuture;
 
@@ -13,17 +15,18 @@ use crate::record::RECORD;
 use crate::{FoundObject, KeyVersion, ObjectError, ObjectKey, ObjectTree, VersionId, Versioning};
 
 impl ObjectTree {
-    /// Deletes the object that has a key; it becomes an old version.
+    /// Deletes the object or the symlink that has a key; it becomes an old version.
     ///
     /// # Errors
     /// `NotFound` if there is none. Also the [common errors](crate#errors). A retry after a
     /// time-out may delete a newer object of this key.
     pub async fn remove(&self, key: &ObjectKey) -> Result<(), ObjectError> {
         for _ in 0..RACES_MAX {
-            match self
-                .unlink_object(key, self.find_object(key).await?.inode.into())
-                .await
-            {
+            let inode = match self.find_own_entry(key).await? {
+                Some(inode) if !inode.is_directory() || key.is_directory() => inode,
+                Some(_) | None => return Err(key.not_found()),
+            };
+            match self.unlink_object(key, inode.into()).await {
                 Err(ObjectError::Changed { .. }) => {}
                 removed => return removed,
             }
@@ -44,10 +47,9 @@ impl ObjectTree {
         expected: Option<&FoundObject>,
     ) -> Result<Option<VersionId>, ObjectError> {
         let kind = match self.versioning {
-            _ if key.is_directory() => return self.unmark_directory(key).await.map(|()| None),
-            Versioning::Enabled { .. } => MarkerKind::Numbered,
-            Versioning::Suspended { .. } => MarkerKind::Null,
-            Versioning::Off => {
+            Versioning::Enabled { .. } if !key.is_directory() => MarkerKind::Numbered,
+            Versioning::Suspended { .. } if !key.is_directory() => MarkerKind::Null,
+            Versioning::Off | Versioning::Enabled { .. } | Versioning::Suspended { .. } => {
                 let removed = match expected {
                     Some(object) => self.unlink_object(key, expect_content(object)).await,
                     None => self.remove(key).await,
@@ -55,6 +57,17 @@ impl ObjectTree {
                 return ignore_not_found(removed).map(|()| None);
             }
         };
+        // The shard marks only the removal of a file.
+        let link = match expected {
+            Some(object) => object.link,
+            None => (self.find_own_entry(key).await?).filter(|it| it.kind() == InodeKind::Symlink),
+        };
+        if let Some(link) = link {
+            match self.unlink_object(key, link.into()).await {
+                Err(ObjectError::Changed { .. }) if expected.is_none() => {}
+                removed => ignore_not_found(removed)?,
+            }
+        }
         let change = MarkDeleted {
             dir: match self.ensure_directory(key).await {
                 // A file is on the way, so the key has no object and can have no marker.
@@ -62,7 +75,7 @@ impl ObjectTree {
                 dir => dir?,
             },
             name: key.name().clone(),
-            expected: expected.map(expect_content),
+            expected: expected.filter(|_| link.is_none()).map(expect_content),
             kind,
         };
         let turn = self.guard_content(change.dir, change.expected).await;
@@ -89,11 +102,12 @@ impl ObjectTree {
     ) -> BoxFuture<'a, Result<(), ObjectError>> {
         Box::pin(async move {
             let inode = match (version, self.versioning) {
-                (KeyVersion::Object(object), Versioning::Off) => {
+                (KeyVersion::Object(object), versioning)
+                    if versioning == Versioning::Off
+                        || key.is_directory()
+                        || object.link.is_some() =>
+                {
                     return ignore_not_found(self.unlink_object(key, expect_content(object)).await);
-                }
-                (KeyVersion::Object(_), _) if key.is_directory() => {
-                    return self.unmark_directory(key).await;
                 }
                 (KeyVersion::Object(object), _) => object.inode,
                 (KeyVersion::Marker { id, inode, .. }, _) => match id {
@@ -101,8 +115,7 @@ impl ObjectTree {
                     VersionId::Null | VersionId::Content(_) | VersionId::Marker(_) => *inode,
                 },
             };
-            let dir = self.find_directory(key.directories()).await;
-            let Some(dir) = dir.map_err(key_error(key))? else {
+            let Some(dir) = self.find_own_directory(key).await? else {
                 return Ok(());
             };
             // A key that a mount has deleted has no marker that would stop the shard from
@@ -167,19 +180,37 @@ impl ObjectTree {
         Ok(Some(turn))
     }
 
-    /// Takes the name from the file of an object.
+    /// The file, directory or symlink that a deletion of a key is about. A key that ends with `/`
+    /// is about a directory, or a symlink to one.
+    async fn find_own_entry(&self, key: &ObjectKey) -> Result<Option<InodeId>, ObjectError> {
+        let Some(dir) = self.find_own_directory(key).await? else {
+            return Ok(None);
+        };
+        let find = async {
+            let found = self.client.lookup(dir, key.name()).await.if_found()?;
+            let Some(own) = found.and_then(|it| it.attributes) else {
+                return Ok(None);
+            };
+            let is_meant = match key.is_directory() {
+                true => self.follow_to_directory(&key.names()).await?.is_some(),
+                false => SpecialKind::of_mode(own.mode).is_none(),
+            };
+            Ok(is_meant.then_some(own.inode))
+        };
+        find.await.map_err(key_error(key))
+    }
+
+    /// Takes the name from the file or the symlink of an object, or unmarks its directory.
     async fn unlink_object(
         &self,
         key: &ObjectKey,
         expected: ExpectedFile,
     ) -> Result<(), ObjectError> {
-        if key.is_directory() {
+        let dir = self.find_own_directory(key).await?;
+        let dir = dir.ok_or_else(|| key.not_found())?;
+        if expected.inode.is_directory() {
             return self.unmark_directory(key).await;
         }
-        let dir = self.find_directory(key.directories()).await;
-        let dir = dir
-            .map_err(key_error(key))?
-            .ok_or_else(|| key.not_found())?;
         let change = UnlinkFile {
             dir,
             name: key.name().clone(),
@@ -225,9 +256,8 @@ impl ObjectTree {
     /// changed since.
     async fn restore_deleted(&self, key: &ObjectKey, file: InodeId) -> Result<(), ObjectError> {
         let history = self.history(key).await?;
-        let dir = self.find_directory(key.directories()).await;
-        let (Some(dir), [HistoryEntry::Absence(old), ..]) =
-            (dir.map_err(key_error(key))?, history.entries.as_slice())
+        let dir = self.find_own_directory(key).await?;
+        let (Some(dir), [HistoryEntry::Absence(old), ..]) = (dir, history.entries.as_slice())
         else {
             return Ok(());
         };
@@ -242,7 +272,11 @@ impl ObjectTree {
     }
 }
 
-const fn expect_content(object: &FoundObject) -> ExpectedFile {
+/// The file of an object with its content, or the symlink that has its key.
+pub(crate) fn expect_content(object: &FoundObject) -> ExpectedFile {
+    if let Some(link) = object.link {
+        return link.into();
+    }
     ExpectedFile {
         inode: object.inode,
         content: Some(ContentStamp {

@@ -2,7 +2,7 @@
 
 use eggs_client::{ClientError, FileTime, Policy, Refusal, RetentionPolicy};
 
-use crate::directories::RemovalCause;
+use crate::empty_directories::RemovalCause;
 use crate::key::text_of;
 use crate::object_error::key_error;
 use crate::{ObjectError, ObjectKey, ObjectTree, Versioning};
@@ -58,9 +58,9 @@ impl ObjectTree {
     /// Removes a directory that has no objects and no versions.
     ///
     /// # Errors
-    /// `NotFound`, `InTheWay` if it has objects or versions. Also the
-    /// [common errors](crate#errors). A retry is safe, but fails with `NotFound` if the first
-    /// attempt succeeded.
+    /// `NotFound`, `InTheWay` if it has objects or versions, `Kept` if it has snapshots or an entry
+    /// that has to stay. Also the [common errors](crate#errors). A retry is safe, but fails with
+    /// `NotFound` if the first attempt succeeded.
     pub async fn remove_subtree(&self, key: &ObjectKey) -> Result<(), ObjectError> {
         let tree = self.subtree(key).await?;
         let dir = self.find_directory(key.directories()).await;

@@ -1,26 +1,11 @@
 #!/usr/bin/env bash
-# `make bench WHAT=interfaces`: interfaces.sh PYTHON WEED [listing [KEYS]], inside scripts/with-cluster.sh. SeaweedFS is the other S3 server.
+# `make bench WHAT=interfaces`: interfaces.sh PYTHON WEED, inside scripts/with-cluster.sh. SeaweedFS is the other S3 server.
 set -euo pipefail
 python=$1 weed_program=$2
 
-start_weed() {
-    "$weed_program" server -dir="$(mktemp -d "$WORK/weed.XXXX")" -ip=127.0.0.1 -master.volumeSizeLimitMB=1000 -s3 >>"$WORK/weed.log" 2>&1 &
-    weed=$!
-    curl -s -o /dev/null --retry 7 --retry-connrefused http://127.0.0.1:8333
-}
-
-measure_listing() {
-    start_weed
-    "$python" "$(dirname "$0")/listing.py" --eggss3 "$AWS_ENDPOINT_URL" --seaweedfs http://127.0.0.1:8333 ${1:+--keys "$1"}
-}
-
-case ${3:-} in
-    "") ;;
-    listing) measure_listing "${4:-}"; exit ;;
-    *) echo 'usage: make bench WHAT=interfaces [ARGS="listing [KEYS]"]' >&2; exit 2 ;;
-esac
-
-start_weed
+"$weed_program" server -dir="$(mktemp -d "$WORK/weed.XXXX")" -ip=127.0.0.1 -master.volumeSizeLimitMB=1000 -s3 >>"$WORK/weed.log" 2>&1 &
+weed=$!
+curl -s -o /dev/null --retry 7 --retry-connrefused http://127.0.0.1:8333
 "$python" "$(dirname "$0")/read_many.py" --sample-bytes 102400 --mount "$EGGS_MOUNT" \
     --s3 "eggss3=$AWS_ENDPOINT_URL" --s3 SeaweedFS=http://127.0.0.1:8333
 kill -KILL $weed
@@ -42,5 +27,3 @@ for _ in 0 1 2 3 4 5; do
 done >"$WORK/cpu"
 paste - - - <"$WORK/cpu" | awk 'NR > 1 { library += $3 - $1 + $4 - $2; s3 += $5 - $3 } END {
     printf "CPU for 1 GB, block servers included: library %.2f s, eggss3 %.2f s, ratio %.2f\n", library / 500, s3 / 500, s3 / library }'
-
-measure_listing ""

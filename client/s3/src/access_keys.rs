@@ -13,7 +13,7 @@ use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
 
 use crate::access_file::{self, AccessEntry, AccessFile, AccessFileError};
-use crate::request_rules::{AccessLevel, access_level, refuse_unknown};
+use crate::request_rules::{AccessLevel, access_level, check_expiry, refuse_unknown};
 
 /// Time between two reads of the file with the keys.
 const RELOAD: Duration = Duration::from_secs(2);
@@ -93,6 +93,13 @@ impl AccessKeys {
     /// has the public buckets.
     pub fn root_of(&self, id: Option<&str>) -> S3Result<Option<&ObjectKey>> {
         id.map_or(Ok(None), |id| Ok(self.get(id)?.root.as_ref()))
+    }
+
+    /// One access key for each root that is not the directory of the server.
+    pub fn one_for_each_root(&self) -> Vec<String> {
+        let rooted = self.keys.iter();
+        let rooted = rooted.filter_map(|(id, key)| Some((key.root.as_ref()?.as_str(), id.clone())));
+        BTreeMap::from_iter(rooted).into_values().collect()
     }
 
     /// Returns true if any client may read this bucket of the server's directory.
@@ -199,6 +206,7 @@ impl S3Access for AccessGate {
         let bucket = context.s3_path().get_bucket_name();
         let level = access_level(operation, query);
         self.keys().check_access(id, bucket, level)?;
+        check_expiry(query)?;
         refuse_unknown(operation, query, context.headers())
     }
 }

@@ -9,6 +9,8 @@ use clap::Parser;
 use eggs_client::{Client, ClientConfig, HostAddress, ReadFrom};
 use eggs_proto::units::{parse_duration, parse_size, parse_within};
 
+use crate::host_names::parse_domain;
+
 /// Serve a directory of EggsFS through the S3 API.
 #[derive(Parser)]
 #[command(name = "eggss3", version = eggs_obs::version_text())]
@@ -34,6 +36,10 @@ pub struct Arguments {
     /// Address on which to accept S3 requests
     #[arg(long, default_value = "127.0.0.1:9000", value_parser = HostAddress::parse_own)]
     pub listen: SocketAddr,
+    /// Host name of this server, such as s3.example.org. Clients may then also address a bucket as
+    /// BUCKET.s3.example.org. Separate several names by commas
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_domain)]
+    pub domain: Vec<String>,
     /// Serve HTTPS with this PEM certificate chain. The server reloads it within a minute
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     pub tls_certificate: Option<PathBuf>,

@@ -113,24 +113,41 @@ impl<'a> ExpectedSums<'a> {
     }
 }
 
-/// A copy of an XML document, which s3s reads before an operation sees the request. s3s limits its
-/// size.
+/// A copy of the beginning of a body, which s3s reads before an operation sees the request.
 #[derive(Clone, Default)]
-pub struct SentDocument(Arc<Mutex<Vec<u8>>>);
+pub struct BodyCopy(Arc<Mutex<Vec<u8>>>);
 
-impl SentDocument {
-    /// Returns a body that has the same bytes, and copies them on their way.
-    pub fn tee_body(body: Body) -> (Self, Body) {
+/// An XML document. s3s limits its size.
+#[derive(Clone)]
+pub struct SentDocument(pub BodyCopy);
+
+/// The fields of an HTML form, and the beginning of its file.
+#[derive(Clone)]
+pub struct SentForm(pub BodyCopy);
+
+impl BodyCopy {
+    /// Returns a body that has the same bytes, and copies the first ones on their way.
+    pub fn tee_body(body: Body, bytes_max: usize) -> (Self, Body) {
         let copy = Self::default();
-        let seen = copy.0.clone();
-        let body = body.map_err(io::Error::other);
-        let body = body.inspect_ok(move |bytes| seen.lock().extend_from_slice(bytes));
+        let (seen, mut room) = (copy.0.clone(), bytes_max);
+        let body = body.map_err(io::Error::other).inspect_ok(move |bytes| {
+            let kept = &bytes[..room.min(bytes.len())];
+            room -= kept.len();
+            seen.lock().extend_from_slice(kept);
+        });
         (copy, StreamingBlob::wrap(body).into())
     }
 
+    /// Takes what s3s has read so far.
+    pub fn take_bytes(&self) -> Vec<u8> {
+        std::mem::take(&mut *self.0.lock())
+    }
+}
+
+impl SentDocument {
     /// Refuses a document that has changed on its way, or that s3s has read only in part.
     pub fn check_integrity(&self, headers: &HeaderMap) -> S3Result<()> {
-        let document = std::mem::take(&mut *self.0.lock());
+        let document = self.0.take_bytes();
         let expected = ExpectedSums::from_headers(headers)?;
         let mut hasher = ContentHasher::new(&expected.kinds);
         hasher.update(&document);
@@ -146,9 +163,9 @@ mod tests {
     async fn check(headers: &[(&'static str, &str)]) -> Result<(), String> {
         let headers = headers.iter();
         let headers = headers.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-        let (copy, body) = SentDocument::tee_body("hello".to_owned().into());
+        let (copy, body) = BodyCopy::tee_body("hello".to_owned().into(), 5);
         assert_eq!(body.try_collect::<Vec<_>>().await.unwrap(), ["hello"]);
-        let checked = copy.check_integrity(&headers.collect());
+        let checked = SentDocument(copy).check_integrity(&headers.collect());
         checked.map_err(|error| error.code().as_str().to_owned())
     }
 

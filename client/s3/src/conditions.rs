@@ -191,13 +191,17 @@ pub fn conflict_error() -> S3Error {
     )
 }
 
+/// s3s takes a list of tags for one tag with quotes and commas in it.
+pub fn split_tags(list: &str) -> impl Iterator<Item = &str> {
+    list.split('"')
+}
+
 fn matches_etag(condition: &ETagCondition, object: &FoundObject) -> bool {
     match condition {
         ETagCondition::Any => true,
-        // s3s takes a list of tags for one tag with quotes and commas in it.
         ETagCondition::ETag(tags) => {
             let own = e_tag(object);
-            tags.value().split('"').any(|tag| tag == own.value())
+            split_tags(tags.value()).any(|tag| tag == own.value())
         }
     }
 }

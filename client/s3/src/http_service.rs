@@ -4,23 +4,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_trace::TraceContext;
-use futures::FutureExt as _;
-use futures::future::BoxFuture;
+use futures::future::{self, BoxFuture};
+use futures::{FutureExt as _, StreamExt as _, stream};
 use hyper::body::{Body as _, Incoming};
 use hyper::header::{
     ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONNECTION,
-    CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, EXPECT, HeaderName, HeaderValue, ORIGIN, VARY,
+    CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, EXPECT, HeaderName, HeaderValue, ORIGIN,
+    TRANSFER_ENCODING, VARY,
 };
+use hyper::http::request::Parts;
 use hyper::service::Service;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{Body, HttpError, S3Error, S3ErrorCode, S3Result, s3_error as answer};
 
-use crate::access_keys::AccessGate;
-use crate::checked_body::SentDocument;
+use crate::checked_body::{BodyCopy, SentDocument, SentForm};
 use crate::checksums::{ContentHasher, KINDS};
 use crate::cors::{CORS_SETTING, CorsRule, CrossOrigin};
+use crate::form_fields::FORM_BYTES_MAX;
+use crate::host_names::BucketPlace;
 use crate::object_service::ObjectService;
 use crate::request_rules::query_parameters;
 use crate::s3_errors::ERROR_FIELD;
@@ -29,8 +32,8 @@ use crate::timed_body::limit_pauses;
 /// Largest body that is no object, in bytes: the list of 10,000 parts that completes an upload
 /// takes 2 MiB.
 const XML_BYTES_MAX: usize = 4 << 20;
-/// Most bytes of an HTML form that are read before it is refused.
-const FORM_BYTES_MAX: usize = 4 << 10;
+/// Roots of access keys that are searched for CORS rules at the same time.
+const ROOTS_IN_FLIGHT: usize = 16;
 /// How long a client may pause within a body.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The query parameters of changes whose body is an XML document.
@@ -51,13 +54,11 @@ const SIGNATURE: [&str; 8] = [
 #[derive(Clone)]
 pub struct HttpService {
     s3: S3Service,
-    /// The buckets, for their CORS rules.
     objects: ObjectService,
-    gate: AccessGate,
 }
 
 /// s3s refuses each header `x-amz-*` that the signature does not name, except `from_query`.
-fn build_s3(objects: &ObjectService, gate: &AccessGate, from_query: Vec<String>) -> S3Service {
+fn build_s3(objects: &ObjectService, from_query: Vec<String>) -> S3Service {
     let mut config = S3Config::default();
     config.unsigned_amz_header_allowlist = from_query;
     // boto3 presigns URLs with this version by default.
@@ -67,12 +68,14 @@ fn build_s3(objects: &ObjectService, gate: &AccessGate, from_query: Vec<String>)
     config.normalize_content_length = false;
     // Method and query decide the operation, as `has_document` assumes.
     config.operation_id_routing = false;
-    // s3s gathers HTML forms in memory before it asks for a signature: the server takes none.
-    config.post_object_max_file_size = 0;
+    // s3s streams the file of a form that has a length, and the server takes no other.
+    config.post_object_max_file_size = u64::MAX;
+    config.form_max_field_size = FORM_BYTES_MAX;
     config.form_max_fields_size = FORM_BYTES_MAX;
     let mut service = S3ServiceBuilder::new(objects.clone());
-    service.set_auth(gate.clone());
-    service.set_access(gate.clone());
+    service.set_auth(objects.gate.clone());
+    service.set_access(objects.gate.clone());
+    service.set_host(objects.hosts.clone());
     service.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
     service.build()
 }
@@ -94,31 +97,36 @@ impl Service<Request<Incoming>> for HttpService {
 }
 
 impl HttpService {
-    pub fn new(objects: ObjectService, gate: AccessGate) -> Self {
-        let s3 = build_s3(&objects, &gate, Vec::new());
-        Self { s3, objects, gate }
+    pub fn new(objects: ObjectService) -> Self {
+        let s3 = build_s3(&objects, Vec::new());
+        Self { s3, objects }
     }
 
     async fn answer_request(mut self, request: Request<Body>) -> Result<Response<Body>, HttpError> {
         let (mut head, body) = request.into_parts();
         let skips_continue = head.headers.contains_key(EXPECT) && body.is_end_stream();
-        let permission = self.cross_origin(&head).await;
-        let mut answer = if head.method == Method::OPTIONS {
-            let answer = answer_preflight(&head.headers, permission.is_some());
+        let (bucket, key) = self.split_address(&head);
+        let permission = self.cross_origin(&head, &bucket).await;
+        let has_document = has_document(&head, key);
+        let mut answer = if let Some(answer) = answer_early(&head, permission.is_some()) {
             let answer = answer.or_else(S3Error::to_http_response);
             answer.map_err(|error| HttpError::from_std_error(Box::new(error)))?
         } else {
             let from_query = copy_parameters(head.uri.query(), &mut head.headers);
             if !from_query.is_empty() {
-                self.s3 = build_s3(&self.objects, &self.gate, from_query);
+                self.s3 = build_s3(&self.objects, from_query);
             }
             let has_attributes =
                 query_parameters(head.uri.query()).any(|(name, _)| name == "attributes");
             let serve = |mut body| {
-                if has_document(&head) {
-                    let document;
-                    (document, body) = SentDocument::tee_body(body);
-                    head.extensions.insert(document);
+                if has_document {
+                    let copy;
+                    (copy, body) = BodyCopy::tee_body(body, XML_BYTES_MAX);
+                    head.extensions.insert(SentDocument(copy));
+                } else if is_form(&head) {
+                    let copy;
+                    (copy, body) = BodyCopy::tee_body(body, FORM_BYTES_MAX);
+                    head.extensions.insert(SentForm(copy));
                 }
                 self.s3.call(Request::from_parts(head, body))
             };
@@ -145,27 +153,72 @@ impl HttpService {
         Ok(answer)
     }
 
+    /// The bucket and the key of a request. Both are empty if it has none.
+    fn split_address<'a>(&self, head: &'a Parts) -> (String, &'a str) {
+        let path = head.uri.path().trim_start_matches('/');
+        match self.objects.find_place(&head.uri, &head.headers) {
+            BucketPlace::Host(bucket) => (bucket, path),
+            BucketPlace::Path | BucketPlace::Unknown(_) => {
+                let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
+                (bucket.to_owned(), key)
+            }
+        }
+    }
+
     /// The headers that let a page of another origin see the answer, if its bucket allows that.
-    async fn cross_origin(&self, head: &hyper::http::request::Parts) -> Option<HeaderMap> {
+    async fn cross_origin(&self, head: &Parts, bucket: &str) -> Option<HeaderMap> {
         let text = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
         let wanted = CrossOrigin {
             origin: text(ORIGIN)?,
             method: text(ACCESS_CONTROL_REQUEST_METHOD).unwrap_or(head.method.as_str()),
             headers: text(ACCESS_CONTROL_REQUEST_HEADERS).unwrap_or_default(),
         };
-        // The key only says whose buckets are meant. A preflight request is never signed.
-        let mut query = query_parameters(head.uri.query());
-        let in_query =
-            query.find(|(name, _)| name == "X-Amz-Credential" || name == "AWSAccessKeyId");
-        let in_header = text(AUTHORIZATION).and_then(|text| text.split_once("Credential="));
-        let scope = in_query.as_ref().map(|(_, value)| value.as_ref());
-        let scope = scope.or(in_header.map(|(_, scope)| scope));
-        let key_id = scope.and_then(|scope| scope.split('/').next());
-        let bucket = head.uri.path().split('/').nth(1)?;
-        let tree = self.objects.open_bucket(key_id, bucket).await.ok()?;
-        let rules: Vec<CorsRule> = tree.read_setting(CORS_SETTING).await.ok()??;
-        wanted.allow_headers(&rules)
+        let mut key_ids = vec![claimed_key(head)];
+        // A preflight request is never signed, and a form has its key in its body. So they may be
+        // meant for the bucket of this name in any root. Neither gets a right from that.
+        if key_ids == [None] && (head.method == Method::OPTIONS || is_form(head)) {
+            let rooted = self.objects.gate.keys().one_for_each_root();
+            key_ids.extend(rooted.into_iter().map(Some));
+        }
+        let wanted = &wanted;
+        let each = stream::iter(key_ids).map(|key_id| async move {
+            let tree = self.objects.open_bucket(key_id.as_deref(), bucket).await;
+            let rules: Vec<CorsRule> = tree.ok()?.read_setting(CORS_SETTING).await.ok()??;
+            wanted.allow_headers(&rules)
+        });
+        let mut allowed = Box::pin(each.buffered(ROOTS_IN_FLIGHT).filter_map(future::ready));
+        allowed.next().await
     }
+}
+
+/// The access key that a request names. Its signature is not checked yet.
+fn claimed_key(head: &Parts) -> Option<String> {
+    let mut query = query_parameters(head.uri.query());
+    let in_query = query.find(|(name, _)| name == "X-Amz-Credential" || name == "AWSAccessKeyId");
+    let header = head.headers.get(AUTHORIZATION);
+    let header = header.and_then(|value| value.to_str().ok()).unwrap_or("");
+    let of_version_2 = || Some(header.strip_prefix("AWS ")?.rsplit_once(':')?.0);
+    let in_header = header.split_once("Credential=").map(|(_, scope)| scope);
+    let scope = in_query.as_ref().map(|(_, value)| value.as_ref());
+    let scope = scope.or(in_header).or_else(of_version_2)?;
+    scope.split('/').next().map(str::to_owned)
+}
+
+fn is_form(head: &Parts) -> bool {
+    let kind = head.headers.get_all(CONTENT_TYPE).iter();
+    let mut kinds = kind.map(|it| it.as_bytes().trim_ascii_start().to_ascii_lowercase());
+    head.method == Method::POST && kinds.any(|it| it.starts_with(b"multipart/"))
+}
+
+/// Answers the requests that s3s must not see.
+fn answer_early(head: &Parts, is_allowed_origin: bool) -> Option<S3Result<Response<Body>>> {
+    if head.method == Method::OPTIONS {
+        return Some(answer_preflight(&head.headers, is_allowed_origin));
+    }
+    let has_length =
+        head.headers.contains_key(CONTENT_LENGTH) && !head.headers.contains_key(TRANSFER_ENCODING);
+    let refusal = || Err(answer!(MissingContentLength, "a form needs Content-Length"));
+    (is_form(head) && !has_length).then(refusal)
 }
 
 fn answer_preflight(headers: &HeaderMap, is_allowed: bool) -> S3Result<Response<Body>> {
@@ -221,10 +274,11 @@ fn copy_parameters(query: Option<&str>, headers: &mut HeaderMap) -> Vec<String> 
 }
 
 /// A document in signed chunks is not hashed: its bytes are not those that the sums are about.
-fn has_document(head: &hyper::http::request::Parts) -> bool {
+fn has_document(head: &Parts, key: &str) -> bool {
     let mut query = query_parameters(head.uri.query());
-    let is_bucket = !head.uri.path().trim_matches('/').contains('/');
+    let is_bucket = key.trim_matches('/').is_empty();
     matches!(head.method, Method::PUT | Method::POST)
+        && !is_form(head)
         && head.headers.contains_key(CONTENT_LENGTH)
         && !head.headers.contains_key("x-amz-decoded-content-length")
         && (is_bucket || query.any(|(name, _)| DOCUMENTS.contains(&name.as_ref())))
@@ -245,7 +299,11 @@ fn finish_response(mut answer: Response<Body>, id: &str) -> Response<Body> {
         && let Some(error) = answer.body().bytes()
         && let Some(open) = error.strip_suffix(b"</Error>")
     {
-        let end = format!("{fields}<RequestId>{id}</RequestId></Error>");
+        // A few errors of s3s have no message.
+        let has_message = open.windows(9).any(|part| part == b"<Message>");
+        let reason = answer.status().canonical_reason().filter(|_| !has_message);
+        let message = reason.map_or(String::new(), |it| format!("<Message>{it}</Message>"));
+        let end = format!("{message}{fields}<RequestId>{id}</RequestId></Error>");
         *answer.body_mut() = [open, end.as_bytes()].concat().into();
         let xml = HeaderValue::from_static("application/xml");
         answer.headers_mut().insert(CONTENT_TYPE, xml);
@@ -265,6 +323,15 @@ mod tests {
         let end = b"<ActualObjectSize>0</ActualObjectSize><RequestId>abc</RequestId></Error>";
         assert!(answer.body().bytes().unwrap().ends_with(end));
         assert!(!answer.headers().contains_key(ERROR_FIELD));
+    }
+
+    #[test]
+    fn an_error_without_a_message_gets_one() {
+        let mut error = S3Error::new(S3ErrorCode::Custom("New".into()));
+        error.set_status_code(StatusCode::CONFLICT);
+        let answer = finish_response(error.to_http_response().unwrap(), "abc");
+        let document = answer.body().bytes().unwrap();
+        assert!(String::from_utf8_lossy(&document).contains("<Message>Conflict</Message>"));
     }
 
     #[test]

@@ -16,6 +16,8 @@ mod checksums;
 mod conditions;
 mod cors;
 mod expiry;
+mod form_fields;
+mod host_names;
 mod http_service;
 mod object_service;
 mod operations;
@@ -39,6 +41,7 @@ use tokio_util::sync::CancellationToken;
 
 use access_keys::AccessGate;
 use arguments::Arguments;
+use host_names::HostNames;
 use http_service::HttpService;
 use object_service::ObjectService;
 
@@ -95,10 +98,10 @@ async fn serve(arguments: Arguments, stop: CancellationToken) -> anyhow::Result<
     };
     tokio::spawn(expiry::expire_uploads(tree.clone(), arguments.keep_uploads));
 
-    let objects = ObjectService::new(tree, gate.clone());
+    let objects = ObjectService::new(tree, gate, HostNames::new(arguments.domain));
     health.set_ready();
     tracing::info!(address = %server.local_addr(), root = arguments.root, "serving S3");
-    let service = HttpService::new(objects, gate);
+    let service = HttpService::new(objects);
     server.run_service(service, limits, stop).await;
     Ok(())
 }

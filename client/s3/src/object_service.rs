@@ -2,20 +2,26 @@
 
 use async_trait::async_trait;
 use eggs_object_store::{KeyListing, KeyWalk, ObjectKey, ObjectTree};
-use hyper::HeaderMap;
+use hyper::header::HOST;
+use hyper::{HeaderMap, Uri};
 use parking_lot::Mutex;
 use s3s::dto::{self, Owner};
-use s3s::{S3, S3Request, S3Response, S3Result, TrailingHeaders, s3_error as answer};
+use s3s::{S3, S3ErrorCode, S3Request, S3Response, S3Result, TrailingHeaders, s3_error as answer};
 
 use crate::access_keys::AccessGate;
-use crate::checked_body::SentDocument;
+use crate::checked_body::{SentDocument, SentForm};
+use crate::host_names::{BucketPlace, HostNames, possible_buckets};
 use crate::s3_errors::{bucket_error, s3_error};
+
+/// A bucket has at most 63 characters, and so at most this many labels.
+const LABELS_MAX: usize = 32;
 
 /// Serves the directories of a tree as buckets.
 #[derive(Clone)]
 pub struct ObjectService {
     tree: ObjectTree,
-    gate: AccessGate,
+    pub gate: AccessGate,
+    pub hosts: HostNames,
 }
 
 /// One request, without the fields of its operation.
@@ -24,6 +30,7 @@ pub struct S3Call {
     /// The access key; `None` for a request to a public bucket.
     key_id: Option<String>,
     pub headers: HeaderMap,
+    pub form: Option<SentForm>,
     /// The headers that follow the body.
     pub trailers: Option<TrailingHeaders>,
     /// Headers of the answer that its type in s3s lacks.
@@ -32,8 +39,8 @@ pub struct S3Call {
 
 impl ObjectService {
     /// Serves a tree to clients with a key.
-    pub const fn new(tree: ObjectTree, gate: AccessGate) -> Self {
-        Self { tree, gate }
+    pub const fn new(tree: ObjectTree, gate: AccessGate, hosts: HostNames) -> Self {
+        Self { tree, gate, hosts }
     }
 
     /// A bucket as an access key sees it.
@@ -51,15 +58,52 @@ impl ObjectService {
         path.map_err(bucket_error)
     }
 
+    /// Where a request names its bucket.
+    pub fn find_place(&self, uri: &Uri, headers: &HeaderMap) -> BucketPlace {
+        let host = headers.get(HOST).and_then(|value| value.to_str().ok());
+        let host = host.or(uri.host());
+        host.map_or(BucketPlace::Path, |host| self.hosts.find_place(host))
+    }
+
+    /// Refuses a request to an unknown host name, unless that cannot begin with a bucket.
+    async fn check_host(&self, key_id: Option<&str>, name: &str) -> S3Result<()> {
+        let mut suspect = None;
+        for bucket in possible_buckets(name).take(LABELS_MAX) {
+            match self.open_bucket(key_id, bucket).await {
+                Ok(_) => suspect = suspect.or(Some(bucket)),
+                Err(error) if *error.code() == S3ErrorCode::SlowDown => return Err(error),
+                Err(_) => {}
+            }
+        }
+        if suspect.is_none() && self.hosts.is_under_wildcard(name).await {
+            suspect = possible_buckets(name).next();
+        }
+        let Some(bucket) = suspect else {
+            return Ok(());
+        };
+        let domain = &name[bucket.len() + 1..];
+        Err(answer!(
+            InvalidRequest,
+            "the server cannot tell whether '{bucket}' in the host name {name} is a bucket: if it \
+             is, use path-style addresses or start eggss3 with --domain {domain}; otherwise start \
+             it with --domain {name}"
+        ))
+    }
+
     /// Separates the fields of the operation from the rest of a request.
-    fn begin_call<T>(&self, request: S3Request<T>) -> S3Result<(S3Call, T)> {
+    async fn begin_call<T>(&self, request: S3Request<T>) -> S3Result<(S3Call, T)> {
+        let key_id = request.credentials.map(|signed| signed.access_key);
+        if let BucketPlace::Unknown(name) = self.find_place(&request.uri, &request.headers) {
+            Box::pin(self.check_host(key_id.as_deref(), &name)).await?;
+        }
         if let Some(document) = request.extensions.get::<SentDocument>() {
             document.check_integrity(&request.headers)?;
         }
         let call = S3Call {
             service: self.clone(),
-            key_id: request.credentials.map(|signed| signed.access_key),
+            key_id,
             headers: request.headers,
+            form: request.extensions.get().cloned(),
             trailers: request.trailing_headers,
             added: Mutex::default(),
         };
@@ -132,7 +176,7 @@ macro_rules! serve {
                     &self,
                     request: S3Request<dto::$input>,
                 ) -> S3Result<S3Response<dto::$output>> {
-                    let (call, input) = self.begin_call(request)?;
+                    let (call, input) = self.begin_call(request).await?;
                     let output = call.$name(input).await?;
                     Ok(S3Response::with_headers(output, call.added.into_inner()))
                 }
@@ -149,19 +193,31 @@ serve! {
     create_multipart_upload: CreateMultipartUploadInput => CreateMultipartUploadOutput;
     delete_bucket: DeleteBucketInput => DeleteBucketOutput;
     delete_bucket_cors: DeleteBucketCorsInput => DeleteBucketCorsOutput;
+    delete_bucket_encryption: DeleteBucketEncryptionInput => DeleteBucketEncryptionOutput;
+    delete_bucket_lifecycle: DeleteBucketLifecycleInput => DeleteBucketLifecycleOutput;
+    delete_bucket_ownership_controls: DeleteBucketOwnershipControlsInput => DeleteBucketOwnershipControlsOutput;
+    delete_bucket_policy: DeleteBucketPolicyInput => DeleteBucketPolicyOutput;
     delete_bucket_tagging: DeleteBucketTaggingInput => DeleteBucketTaggingOutput;
+    delete_bucket_website: DeleteBucketWebsiteInput => DeleteBucketWebsiteOutput;
     delete_object: DeleteObjectInput => DeleteObjectOutput;
     delete_object_tagging: DeleteObjectTaggingInput => DeleteObjectTaggingOutput;
     delete_objects: DeleteObjectsInput => DeleteObjectsOutput;
+    delete_public_access_block: DeletePublicAccessBlockInput => DeletePublicAccessBlockOutput;
     get_bucket_acl: GetBucketAclInput => GetBucketAclOutput;
     get_bucket_cors: GetBucketCorsInput => GetBucketCorsOutput;
+    get_bucket_encryption: GetBucketEncryptionInput => GetBucketEncryptionOutput;
+    get_bucket_lifecycle_configuration: GetBucketLifecycleConfigurationInput => GetBucketLifecycleConfigurationOutput;
     get_bucket_location: GetBucketLocationInput => GetBucketLocationOutput;
+    get_bucket_ownership_controls: GetBucketOwnershipControlsInput => GetBucketOwnershipControlsOutput;
+    get_bucket_policy: GetBucketPolicyInput => GetBucketPolicyOutput;
     get_bucket_tagging: GetBucketTaggingInput => GetBucketTaggingOutput;
     get_bucket_versioning: GetBucketVersioningInput => GetBucketVersioningOutput;
+    get_bucket_website: GetBucketWebsiteInput => GetBucketWebsiteOutput;
     get_object: GetObjectInput => GetObjectOutput;
     get_object_acl: GetObjectAclInput => GetObjectAclOutput;
     get_object_attributes: GetObjectAttributesInput => GetObjectAttributesOutput;
     get_object_tagging: GetObjectTaggingInput => GetObjectTaggingOutput;
+    get_public_access_block: GetPublicAccessBlockInput => GetPublicAccessBlockOutput;
     head_bucket: HeadBucketInput => HeadBucketOutput;
     head_object: HeadObjectInput => HeadObjectOutput;
     list_buckets: ListBucketsInput => ListBucketsOutput;
@@ -170,8 +226,10 @@ serve! {
     list_objects: ListObjectsInput => ListObjectsOutput;
     list_objects_v2: ListObjectsV2Input => ListObjectsV2Output;
     list_parts: ListPartsInput => ListPartsOutput;
+    post_object: PostObjectInput => PostObjectOutput;
     put_bucket_acl: PutBucketAclInput => PutBucketAclOutput;
     put_bucket_cors: PutBucketCorsInput => PutBucketCorsOutput;
+    put_bucket_encryption: PutBucketEncryptionInput => PutBucketEncryptionOutput;
     put_bucket_tagging: PutBucketTaggingInput => PutBucketTaggingOutput;
     put_bucket_versioning: PutBucketVersioningInput => PutBucketVersioningOutput;
     put_object: PutObjectInput => PutObjectOutput;

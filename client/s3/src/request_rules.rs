@@ -4,8 +4,12 @@
 //! "done" for a request that was not carried out: to s3s, `PUT /bucket/key?renameObject` stores an
 //! empty object. So the server refuses a change that has anything unknown in it.
 
+use std::time::SystemTime;
+
 use hyper::HeaderMap;
 use s3s::{S3Result, s3_error as answer};
+
+use crate::conditions::whole_seconds;
 
 /// Who may call an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,7 +25,7 @@ pub enum AccessLevel {
 use AccessLevel::{Public, Read, Write};
 
 /// Each operation with its query parameters and, if it writes, its conditions.
-const OPERATIONS: [(&str, AccessLevel, &str); 37] = [
+const OPERATIONS: [(&str, AccessLevel, &str); 51] = [
     ("AbortMultipartUpload", Write, "uploadId"),
     (
         "CompleteMultipartUpload",
@@ -38,7 +42,12 @@ const OPERATIONS: [(&str, AccessLevel, &str); 37] = [
     ("CreateMultipartUpload", Write, "uploads"),
     ("DeleteBucket", Write, ""),
     ("DeleteBucketCors", Write, "cors"),
+    ("DeleteBucketEncryption", Write, "encryption"),
+    ("DeleteBucketLifecycle", Write, "lifecycle"),
+    ("DeleteBucketOwnershipControls", Write, "ownershipControls"),
+    ("DeleteBucketPolicy", Write, "policy"),
     ("DeleteBucketTagging", Write, "tagging"),
+    ("DeleteBucketWebsite", Write, "website"),
     (
         "DeleteObject",
         Write,
@@ -46,15 +55,22 @@ const OPERATIONS: [(&str, AccessLevel, &str); 37] = [
     ),
     ("DeleteObjectTagging", Write, "tagging versionId"),
     ("DeleteObjects", Write, "delete"),
+    ("DeletePublicAccessBlock", Write, "publicAccessBlock"),
     ("GetBucketAcl", Read, "acl"),
     ("GetBucketCors", Read, "cors"),
+    ("GetBucketEncryption", Read, "encryption"),
+    ("GetBucketLifecycleConfiguration", Read, "lifecycle"),
     ("GetBucketLocation", Public, "location"),
+    ("GetBucketOwnershipControls", Read, "ownershipControls"),
+    ("GetBucketPolicy", Read, "policy"),
     ("GetBucketTagging", Read, "tagging"),
     ("GetBucketVersioning", Read, "versioning"),
+    ("GetBucketWebsite", Read, "website"),
     ("GetObject", Public, ""),
     ("GetObjectAcl", Read, "acl"),
     ("GetObjectAttributes", Read, "attributes"),
     ("GetObjectTagging", Read, "tagging"),
+    ("GetPublicAccessBlock", Read, "publicAccessBlock"),
     ("HeadBucket", Public, ""),
     ("HeadObject", Public, ""),
     ("ListBuckets", Read, ""),
@@ -63,8 +79,10 @@ const OPERATIONS: [(&str, AccessLevel, &str); 37] = [
     ("ListObjects", Public, ""),
     ("ListObjectsV2", Public, ""),
     ("ListParts", Read, ""),
+    ("PostObject", Write, ""),
     ("PutBucketAcl", Write, "acl"),
     ("PutBucketCors", Write, "cors"),
+    ("PutBucketEncryption", Write, "encryption"),
     ("PutBucketTagging", Write, "tagging"),
     ("PutBucketVersioning", Write, "versioning"),
     ("PutObject", Write, "if-match if-none-match"),
@@ -77,8 +95,13 @@ const OPERATIONS: [(&str, AccessLevel, &str); 37] = [
         "uploadId partNumber x-amz-copy-source-range",
     ),
 ];
-/// Query parameters of signatures, and the name of the operation, which some SDKs add.
-const SIGNING: &str = "x-id AWSAccessKeyId Expires Signature content-md5 content-type";
+/// Query parameters of signatures, the name of the operation, which some SDKs add, and the headers
+/// that a client wants in the answer, which mean nothing to a change.
+const SIGNING: &str = "x-id AWSAccessKeyId Expires Signature content-md5 content-type response-";
+/// The longest time for which a signature holds, as at Amazon.
+const LIFETIME_MAX_S: i64 = 7 * 24 * 3600;
+/// By how much the clock of a client may be ahead, as for its other signatures.
+const SKEW_MAX_S: i64 = 15 * 60;
 /// Query parameters that clients send with an empty value in reads.
 const MAY_BE_EMPTY: &str = "continuation-token delimiter encoding-type key-marker marker prefix \
     start-after upload-id-marker version-id-marker";
@@ -99,10 +122,11 @@ const HEADERS: &str = "acl api-version bucket-object-lock-enabled bypass-governa
 const CUSTOMER_KEY: &str = "x-amz-server-side-encryption-customer-";
 
 /// The elements of the XML documents that the operations look at.
-const ELEMENTS: &str = "AllowedHeader AllowedMethod AllowedOrigin CORSConfiguration CORSRule \
-    CreateBucketConfiguration Delete ETag ExposeHeader ID Key LastModifiedTime LocationConstraint \
-    MaxAgeSeconds MfaDelete Object Quiet Size Status Tag TagSet Tagging Value VersionId \
-    VersioningConfiguration ?xml";
+const ELEMENTS: &str = "AllowedHeader AllowedMethod AllowedOrigin BlockedEncryptionTypes \
+    BucketKeyEnabled CORSConfiguration CORSRule CreateBucketConfiguration Delete ETag \
+    EncryptionType ExposeHeader ID Key LastModifiedTime LocationConstraint MaxAgeSeconds MfaDelete \
+    Object Quiet Rule ServerSideEncryptionConfiguration Size Status Tag TagSet Tagging Tags Value \
+    VersionId VersioningConfiguration ?xml";
 
 fn is_listed(list: &str, name: &str) -> bool {
     let mut all = list.split(' ').filter(|known| !known.is_empty());
@@ -162,8 +186,28 @@ pub fn refuse_unknown(operation: &str, query: Option<&str>, headers: &HeaderMap)
     }
 }
 
-/// Refuses a document with parts that s3s would skip: unknown elements, such as the tags of a new
-/// bucket, and CDATA sections.
+/// Refuses a signature that holds until this time, in seconds since 1970, if that is too long.
+pub fn check_lifetime(end_s: i64) -> S3Result<()> {
+    let now_s = whole_seconds(&SystemTime::now().into());
+    match end_s.saturating_sub(now_s) <= LIFETIME_MAX_S + SKEW_MAX_S {
+        true => Ok(()),
+        false => Err(answer!(
+            AccessDenied,
+            "a signature may hold for at most seven days; sign with an earlier expiry"
+        )),
+    }
+}
+
+/// Refuses a presigned URL of version 2 that holds for too long. s3s checks those of version 4.
+pub fn check_expiry(query: Option<&str>) -> S3Result<()> {
+    if !query_parameters(query).any(|(name, _)| name == "Signature") {
+        return Ok(());
+    }
+    let mut ends = query_parameters(query).filter(|(name, _)| name == "Expires");
+    ends.try_for_each(|(_, end)| check_lifetime(end.parse().unwrap_or(i64::MAX)))
+}
+
+/// Refuses a document with parts that s3s would skip: unknown elements and CDATA sections.
 pub fn refuse_unknown_elements(document: &[u8]) -> S3Result<()> {
     let document = String::from_utf8_lossy(document);
     let is_end = |letter: char| letter.is_whitespace() || matches!(letter, '>' | '/');
@@ -231,6 +275,7 @@ mod tests {
     #[test]
     fn changes_with_unknown_parts_are_refused() {
         assert!(!is_refused("PutObject", "x-id=PutObject", "x-amz-meta-a"));
+        assert!(!is_refused("PutObject", "response-content-type=a", "host"));
         assert!(!is_refused("CopyObject", "", "if-none-match"));
         assert!(is_refused("PutObject", "renameObject", "host"));
         assert!(is_refused("PutObject", "versionId=1", "host"));
@@ -256,7 +301,7 @@ mod tests {
     fn documents_with_unknown_elements_are_refused() {
         let known = r#"<?xml version="1.0"?><Delete xmlns="x"><Object><Key/></Object></Delete>"#;
         assert!(refuse_unknown_elements(known.as_bytes()).is_ok());
-        assert!(refuse_unknown_elements(b"<CreateBucketConfiguration><Tags>").is_err());
+        assert!(refuse_unknown_elements(b"<CreateBucketConfiguration><Location>").is_err());
     }
 
     #[test]

@@ -40,7 +40,8 @@ pub fn s3_error(error: ObjectError) -> S3Error {
         ObjectError::Exists { .. } | ObjectError::Changed { .. } => S3ErrorCode::PreconditionFailed,
         ObjectError::Contended { .. } => S3ErrorCode::SlowDown,
         ObjectError::NoTree { .. } => S3ErrorCode::NoSuchBucket,
-        ObjectError::InTheWay { .. } => S3ErrorCode::InvalidRequest,
+        ObjectError::InTheWay { .. } | ObjectError::Kept { .. } => S3ErrorCode::InvalidRequest,
+        ObjectError::Linked { .. } => S3ErrorCode::AccessDenied,
         ObjectError::BadKey { .. } | ObjectError::BadAttribute { .. } => {
             S3ErrorCode::InvalidArgument
         }
@@ -88,13 +89,21 @@ fn failure_code(error: &ClientError) -> S3ErrorCode {
 /// The same for operations on buckets.
 pub fn bucket_error(error: ObjectError) -> S3Error {
     let code = match &error {
-        ObjectError::NotFound { .. } => S3ErrorCode::NoSuchBucket,
+        ObjectError::NotFound { key } => {
+            let message = format!("there is no bucket '{key}'");
+            return S3Error::with_message(S3ErrorCode::NoSuchBucket, message);
+        }
         ObjectError::Exists { .. } => S3ErrorCode::BucketAlreadyOwnedByYou,
-        ObjectError::InTheWay { .. } => S3ErrorCode::BucketNotEmpty,
+        ObjectError::InTheWay { key } => {
+            let message = format!("the bucket '{key}' has objects, versions or open files");
+            return S3Error::with_message(S3ErrorCode::BucketNotEmpty, message);
+        }
+        ObjectError::Kept { .. } => S3ErrorCode::BucketNotEmpty,
         ObjectError::BadKey { .. } => S3ErrorCode::InvalidBucketName,
         ObjectError::Changed { .. }
         | ObjectError::Contended { .. }
         | ObjectError::NoTree { .. }
+        | ObjectError::Linked { .. }
         | ObjectError::BadAttribute { .. }
         | ObjectError::NoUpload { .. }
         | ObjectError::NoPart { .. }

@@ -132,13 +132,9 @@ pub fn new_version_id(tree: &ObjectTree, object: &FoundObject) -> Option<String>
     version_id(tree, object).filter(|_| VersionId::of_object(object) != VersionId::Null)
 }
 
-/// When a described object was written. With a record its content is as it was written, so later
-/// changes of tags or owners do not count.
+/// When the key of an object got its content.
 pub fn last_modified(object: &FoundObject) -> Timestamp {
-    timestamp(match object.record {
-        Some(_) => object.named,
-        None => object.modified,
-    })
+    timestamp(object.modified)
 }
 
 pub fn http_date(time: &Timestamp) -> String {

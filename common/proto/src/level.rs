@@ -160,6 +160,13 @@ pub const DIRTY_NAMES: Feature = Feature {
     since: FeatureLevel(2),
 };
 
+/// A shard keeps when the content of a file last changed, and can remove a directory on the
+/// condition that it has not changed (ADR 137).
+pub const CONTENT_TIMES: Feature = Feature {
+    name: "times of changes",
+    since: FeatureLevel(2),
+};
+
 /// The levels that a program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelRange {

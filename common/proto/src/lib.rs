@@ -19,6 +19,7 @@ mod capability;
 pub mod changed_rows;
 mod checksum;
 pub mod clock;
+mod content_time;
 pub mod conversion;
 pub mod credential;
 pub mod damage;
@@ -71,6 +72,7 @@ pub use capability::{
     BlockFacts, DiskKey, MacTag, Statement, WritePermission, is_capability_valid,
 };
 pub use checksum::{BlockSum, Checksum};
+pub use content_time::ContentTime;
 pub use decode_request::{RequestMessage, decode_request};
 pub use directory_settings::{DirectorySetting, DirectorySettings};
 pub use extent::{
@@ -89,10 +91,10 @@ pub use identity::{
 pub use ids::*;
 pub use inode::{InodeId, InodeKind, NotAnInodeId};
 pub use level::{
-    CLEARED_PRIVILEGES, COLLECTION_QUEUES, DIRTY_NAMES, Feature, FeatureLevel, HOLDS_OF_IDENTITIES,
-    INHERITANCE_WITH_ACL, KEPT_SETTINGS, LAST_USE, LEASED_RANGES, LEVELED_COMMANDS, LEVELS,
-    LevelChange, LevelRange, PACK_LISTS, RECALLED_LOCKS, SHARED_DOMAINS, SHARED_TURNS,
-    THINNED_SCHEDULES, TRACKED_CHANGES,
+    CLEARED_PRIVILEGES, COLLECTION_QUEUES, CONTENT_TIMES, DIRTY_NAMES, Feature, FeatureLevel,
+    HOLDS_OF_IDENTITIES, INHERITANCE_WITH_ACL, KEPT_SETTINGS, LAST_USE, LEASED_RANGES,
+    LEVELED_COMMANDS, LEVELS, LevelChange, LevelRange, PACK_LISTS, RECALLED_LOCKS, SHARED_DOMAINS,
+    SHARED_TURNS, THINNED_SCHEDULES, TRACKED_CHANGES,
 };
 pub use limits::*;
 pub use map::{ClusterMap, DiskInfo, DiskState, GroupInfo, NodeInfo};

@@ -1,4 +1,4 @@
-//! TLS 1.3 for browsers and S3 clients, with the operator's certificate or a self-signed one.
+//! TLS 1.3 and 1.2 for browsers and S3 clients, with the operator's or a self-signed certificate.
 //!
 //! The authority of the cluster signs neither: a browser that trusted it would accept its
 //! certificates for any site.
@@ -103,8 +103,9 @@ fn read_config(certificate: &Path, key: &Path) -> io::Result<Arc<ServerConfig>> 
     let key = PrivateKeyDer::from_pem_file(key)
         .map_err(|error| io::Error::other(format!("read the private key {key_name}: {error}")))?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    // Older SDKs need TLS 1.2. rustls has only its ciphers with forward secrecy and AEAD.
     ServerConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&rustls::version::TLS13])
+        .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
         .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
         .map(Arc::new)
         .map_err(|error| {

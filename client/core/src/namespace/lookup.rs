@@ -59,7 +59,7 @@ impl Inner {
         Err(Refusal::NotFound.into())
     }
 
-    pub(super) async fn query_name(
+    pub(crate) async fn query_name(
         &self,
         dir: InodeId,
         name: &Name,

@@ -14,37 +14,50 @@ impl Client {
     /// `NotFound` if a name is free or `names` is empty, `NotDirectory` for a file or symlink
     /// before the last name. Also the [common errors](crate#errors). A retry is safe.
     pub async fn lookup_names(&self, dir: InodeId, names: &[Name]) -> Result<Dentry, ClientError> {
-        let deadline = self.deadline();
-        let (mut at, mut left) = (dir, names);
-        while let Some((name, below)) = left.split_first() {
-            if below.is_empty() {
-                return self.inner.lookup(at, name, deadline).await;
-            }
-            let passed = match self.inner.known_name(at, name, deadline).await {
-                Some(Some(dentry)) => vec![dentry],
-                Some(None) => return Err(Refusal::NotFound.into()),
-                None => {
-                    let names = left.iter().take(WALK_NAMES_MAX).cloned().collect();
-                    self.inner.walk_names(at, names, deadline).await?
-                }
-            };
-            let Some(last) = passed.last() else {
-                break; // not met: a walk passes a name
-            };
-            left = left.get(passed.len()..).unwrap_or_default();
-            match (left.is_empty(), last.attributes) {
-                (true, Some(_)) => return Ok(*last),
-                // Of another shard: asked for by its name, which may refer to another inode by
-                // now.
-                (true, None) => {
-                    let parent = passed.iter().rev().nth(1).map_or(at, |dentry| dentry.inode);
-                    let name = names.last().ok_or(Refusal::NotFound)?;
-                    return self.inner.lookup(parent, name, deadline).await;
-                }
-                (false, _) if last.inode.is_directory() => at = last.inode,
-                (false, _) => return Err(Refusal::NotDirectory.into()),
+        let found = self.lookup_each(dir, names).await?;
+        let (Some((last, above)), Some(name)) = (found.split_last(), names.last()) else {
+            return Err(Refusal::NotFound.into());
+        };
+        if found.len() < names.len() {
+            return Err(Refusal::NotDirectory.into());
+        }
+        match last.attributes {
+            Some(_) => Ok(*last),
+            // It is on another shard. Its name may refer to another inode by now.
+            None => {
+                self.lookup(above.last().map_or(dir, |it| it.inode), name)
+                    .await
             }
         }
-        Err(Refusal::NotFound.into())
+    }
+
+    /// Looks up a sequence of names below `dir`, and returns the dentry of each. The result ends
+    /// early with a file or a symlink. A dentry of another shard may lack its attributes.
+    ///
+    /// # Errors
+    /// `NotFound` if a name is free. Also the [common errors](crate#errors). A retry is safe.
+    pub async fn lookup_each(
+        &self,
+        dir: InodeId,
+        names: &[Name],
+    ) -> Result<Vec<Dentry>, ClientError> {
+        let (deadline, mut found) = (self.deadline(), Vec::<Dentry>::with_capacity(names.len()));
+        while let Some(left @ [name, ..]) = names.get(found.len()..) {
+            let at = match found.last() {
+                Some(last) if !last.inode.is_directory() => break,
+                last => last.map_or(dir, |it| it.inode),
+            };
+            match self.inner.known_name(at, name, deadline).await {
+                Some(known) => found.push(known.ok_or(Refusal::NotFound)?),
+                None if left.len() == 1 => {
+                    found.push(self.inner.query_name(at, name, deadline).await?);
+                }
+                None => {
+                    let names = left.iter().take(WALK_NAMES_MAX).cloned().collect();
+                    found.extend(self.inner.walk_names(at, names, deadline).await?);
+                }
+            }
+        }
+        Ok(found)
     }
 }

@@ -50,6 +50,8 @@ pub(super) struct Readahead<T> {
     wasted: u64,
     /// What the link and the memory allow now, in bytes.
     pub(super) window_max: u64,
+    /// The reader is going to stop here.
+    end: u64,
 }
 
 struct ReadaheadSegment<T> {
@@ -67,11 +69,21 @@ impl<T> Default for Readahead<T> {
             read: 0,
             wasted: 0,
             window_max: WINDOW_MAX,
+            end: u64::MAX,
         }
     }
 }
 
 impl<T: Clone> Readahead<T> {
+    /// The readahead of a reader that is going to read just this range, in order.
+    pub(super) fn within(Range { start, end }: Range<u64>) -> Self {
+        Self {
+            run: start..start,
+            end,
+            ..Self::default()
+        }
+    }
+
     /// Records a read in a file of `size` bytes, and starts the requests that it implies.
     ///
     /// `start` gets a range and a limit. It requests bytes from the beginning of the range, at most
@@ -83,6 +95,7 @@ impl<T: Clone> Readahead<T> {
         size: u64,
         mut start: impl FnMut(Range<u64>, u64) -> Option<(u64, T)>,
     ) -> Option<(u64, Vec<T>)> {
+        let size = size.min(self.end);
         let ahead = self.follow_run(&range).min(size);
         let is_touched = self
             .segments
@@ -268,6 +281,21 @@ mod tests {
             }
         }
         requests
+    }
+
+    #[test]
+    fn a_reader_of_a_range_reads_ahead_only_within_it() {
+        let range = 40 * MIB..48 * MIB;
+        let (mut ahead, mut requests) = (Readahead::within(range.clone()), Vec::new());
+        for offset in range.clone().step_by(MIB as usize) {
+            let start = |range: Range<u64>, _| {
+                requests.push(range.clone());
+                Some((range.end, ()))
+            };
+            let is_covered = ahead.record_read(offset..offset + MIB, 100 * MIB, start);
+            assert_eq!(is_covered.is_some(), offset > range.start);
+        }
+        assert_eq!(requests.last().map(|it| it.end), Some(range.end));
     }
 
     #[test]

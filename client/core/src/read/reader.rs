@@ -215,6 +215,14 @@ impl FileReader {
         })
     }
 
+    /// Like [`FileReader::fork`], for a caller that reads just this range, in order.
+    pub(super) fn fork_within(&self, range: Range<u64>) -> Arc<Self> {
+        Arc::new(Self {
+            source: self.source.clone(),
+            segments: ReadaheadSegments::within(range),
+        })
+    }
+
     /// Identifies the bytes that this reader reads.
     pub fn content(&self) -> ContentStamp {
         ContentStamp {

@@ -88,6 +88,14 @@ impl ReadaheadContext<'_> {
 }
 
 impl ReadaheadSegments {
+    /// The segments of a reader that is going to read just this range, in order.
+    pub(super) fn within(range: Range<u64>) -> Self {
+        Self(Arc::new(Mutex::new(ReaderState {
+            readahead: Readahead::within(range),
+            ..ReaderState::default()
+        })))
+    }
+
     /// Records a read of `range` and starts the readahead that it implies.
     ///
     /// `begin` creates the task that reads a range. Returns the segments of this read if all of

@@ -15,7 +15,8 @@ use crate::error::ClientError;
 const PIECE_BYTES: usize = 1 << 20;
 
 impl FileReader {
-    /// Streams a range of the file in order, in items of up to 1 MiB.
+    /// Streams a range of the file in order, in items of up to 1 MiB. It reads ahead, but not
+    /// beyond the range.
     ///
     /// The stream ends at the end of the file and after an error. The time-out applies to each
     /// item.
@@ -23,8 +24,8 @@ impl FileReader {
         self: &Arc<Self>,
         range: Range<u64>,
     ) -> impl Stream<Item = Result<Bytes, ClientError>> + Send + 'static {
-        let reader = self.clone();
         let end = range.end.min(self.size());
+        let reader = self.fork_within(range.start..end);
         let request = TraceContext::current();
         try_unfold(range.start, move |at| {
             let reader = reader.clone();

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use eggs_client::boot_time;
-use eggs_proto::InodeId;
+use eggs_proto::{Attributes, FileTime, InodeId};
 
 use super::OpenFiles;
 use super::node::{FileNode, FileState, LockedFile, placeholder_name};
@@ -55,11 +55,10 @@ impl OpenFiles {
             return true;
         }
         let known = self.mount.names.lock().last_attributes(to_node(dir));
-        let may_be_empty =
-            known.is_none_or(|known| known.size == 0) && self.nodes.new_count(dir) == 0;
-        may_be_empty
+        let may_go = known.is_none_or(may_be_removed) && self.nodes.new_count(dir) == 0;
+        may_go
             && !planted(MountBug::EmptyDirectoryUnguarded)
-            && (self.mount.client.stat(dir).await).map_or(true, |current| current.size == 0)
+            && (self.mount.client.stat(dir).await).map_or(true, may_be_removed)
     }
 
     /// Guards the directory of a new file if that stays open. The other entries may go meanwhile.
@@ -80,4 +79,10 @@ impl OpenFiles {
         }
         Some(())
     }
+}
+
+/// Returns true for an empty directory, and for one that the S3 server removes with its last
+/// object. Such an implicit directory has the access time 0 (ADR 79).
+fn may_be_removed(dir: Attributes) -> bool {
+    dir.size == 0 || dir.atime == FileTime(0)
 }

@@ -22,8 +22,10 @@ impl From<ObjectError> for Error {
             ObjectError::Failed {
                 key: path,
                 cause: ClientError::Refused(Refusal::ReadOnly),
-            } => Error::PermissionDenied { path, source },
+            }
+            | ObjectError::Linked { key: path } => Error::PermissionDenied { path, source },
             ObjectError::InTheWay { .. }
+            | ObjectError::Kept { .. }
             | ObjectError::Contended { .. }
             | ObjectError::NoTree { .. }
             | ObjectError::BadKey { .. }

@@ -49,7 +49,8 @@ impl PartWriter {
     /// As [`ObjectWriter::write`]. Uploading the part again is safe.
     pub async fn finish(mut self) -> Result<FoundObject, ObjectError> {
         let size = self.content.len();
-        let published = self.content.publish(self.target).await;
+        let rights = self.content.rights.clone();
+        let published = self.content.publish(self.target, &rights).await;
         let published = published.map_err(key_error(&self.content.key))?;
         Ok(self.content.published_object(published, size))
     }

@@ -33,7 +33,8 @@ async fn object_store_passes_its_suite_on_a_cluster() {
     own::a_writer_outlives_its_directory(&client).await;
     own::listings_are_in_order(&client).await;
     own::of_two_writers_one_wins(&client).await;
-    own::symlinks_lead_nowhere(&client).await;
+    own::symlinks_that_leave_lead_nowhere(&client).await;
+    own::a_renamed_symlink_keeps_its_content(&client).await;
     own::renames_are_atomic_and_replace_as_told(&client).await;
     own::versions_follow_changes_in_place(&client).await;
     own::conditional_delete_sees_each_change_in_another_shard(&client).await;

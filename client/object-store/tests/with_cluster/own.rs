@@ -82,7 +82,20 @@ pub async fn of_two_writers_one_wins(client: &Client) {
     assert_eq!(outcomes.iter().filter(|outcome| outcome.is_ok()).count(), 1);
 }
 
-pub async fn symlinks_lead_nowhere(client: &Client) {
+pub async fn a_renamed_symlink_keeps_its_content(client: &Client) {
+    let store = store(client, "inner-links").await;
+    let [target, link, moved] = ["target", "link", "dir/moved"].map(Path::from);
+    store.put(&target, "t".into()).await.unwrap();
+    let (root, name) = (store.tree().root(), Name::new("link").unwrap());
+    client.symlink(root, &name, b"target", NEW).await.unwrap();
+    assert_eq!(keys(&store).await, ["link", "target"]);
+    store.rename(&link, &moved).await.unwrap();
+    assert_eq!(keys(&store).await, ["dir/moved", "target"]);
+    let content = store.get(&moved).await.unwrap().bytes().await;
+    assert_eq!(content.unwrap(), "t");
+}
+
+pub async fn symlinks_that_leave_lead_nowhere(client: &Client) {
     let secret = store(client, "secret").await;
     secret.put(&Path::from("file"), "s".into()).await.unwrap();
     let store = store(client, "links").await;
@@ -101,13 +114,13 @@ pub async fn symlinks_lead_nowhere(client: &Client) {
         let path = Path::from(path);
         let found = store.get(&path).await.unwrap_err();
         assert!(matches!(found, Error::NotFound { .. }), "{found}");
-        let deleted = store.delete(&path).await.unwrap_err();
-        assert!(matches!(deleted, Error::NotFound { .. }), "{deleted}");
     }
-    store
-        .put(&Path::from("dir/new"), "x".into())
-        .await
-        .unwrap_err();
+    let below = Path::from("dir/file");
+    let deleted = store.delete(&below).await.unwrap_err();
+    assert!(matches!(deleted, Error::NotFound { .. }), "{deleted}");
+    store.put(&below, "x".into()).await.unwrap_err();
+    store.delete(&Path::from("file")).await.unwrap();
+    assert!(client.lookup(root, &name("file")).await.is_err());
     assert_eq!(keys(&secret).await, ["file"]);
 }
 

@@ -17,9 +17,9 @@ use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
 use crate::unsupported::refuse_feature;
 
-const TAGS_SETTING: &str = "tags";
+pub(super) const TAGS_SETTING: &str = "tags";
 /// Most tags of a bucket, as in S3.
-const TAGS_MAX: usize = 50;
+pub(super) const TAGS_MAX: usize = 50;
 
 impl S3Call {
     pub async fn get_bucket_versioning(

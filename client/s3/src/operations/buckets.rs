@@ -9,6 +9,8 @@ use s3s::dto::{
 use s3s::path::check_bucket_name;
 use s3s::{S3Result, s3_error as answer};
 
+use super::bucket_settings::{TAGS_MAX, TAGS_SETTING};
+use super::tags::checked_tags;
 use crate::object_service::S3Call;
 use crate::s3_errors::{bucket_error, s3_error};
 use crate::translate::{key_of, timestamp, token_of};
@@ -64,15 +66,16 @@ impl S3Call {
             tags,
         } = input.create_bucket_configuration.unwrap_or_default();
         refuse_feature(bucket.is_some() || location.is_some(), "a directory bucket")?;
-        refuse_feature(tags.is_some(), "tags of a new bucket")?;
+        let tags = checked_tags(tags.unwrap_or_default(), TAGS_MAX)?;
         check_acl(input.acl.as_ref().map(BucketCannedACL::as_str))?;
         let region = location_constraint.map(|region| region.as_str().to_owned());
         let region = region.filter(|region| !matches!(region.as_str(), "" | "us-east-1"));
         let tree = self.bucket_root().await?;
         let name = ObjectKey::new(&input.bucket).map_err(bucket_error)?;
         match tree.make_subtree(&name).await {
-            // In its default region, S3 lets the owner make a bucket again.
-            Err(ObjectError::Exists { .. }) if region.is_none() => {}
+            // In its default region, S3 lets the owner make a bucket again. Its tags stay then, so
+            // a request with tags would not be carried out.
+            Err(ObjectError::Exists { .. }) if region.is_none() && tags.is_empty() => {}
             Err(ObjectError::InTheWay { .. }) => {
                 return Err(answer!(BucketAlreadyExists, "a file has this name"));
             }
@@ -81,6 +84,11 @@ impl S3Call {
         if let Some(region) = region {
             let made = tree.subtree(&name).await.map_err(bucket_error)?;
             let set = made.set_setting(LOCATION, Some(&region)).await;
+            set.map_err(s3_error)?;
+        }
+        if !tags.is_empty() {
+            let made = tree.subtree(&name).await.map_err(bucket_error)?;
+            let set = made.set_setting(TAGS_SETTING, Some(&tags)).await;
             set.map_err(s3_error)?;
         }
         Ok(CreateBucketOutput {

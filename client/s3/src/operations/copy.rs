@@ -98,7 +98,7 @@ impl S3Call {
             .begin_object(&key, &from.properties)
             .await
             .map_err(s3_error)?;
-        let copied = writer.copy_from(original, whole.clone()).await;
+        let copied = writer.copy_whole(&from.tree, original).await;
         copied.map_err(s3_error)?;
         let is_kept =
             kind.is_none() || kind == stored_checksum(original).map(|known| known.method.kind);

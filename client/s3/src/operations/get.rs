@@ -8,21 +8,21 @@ use eggs_object_store::{
 };
 use hyper::header::{CONTENT_RANGE, HeaderName, IF_RANGE};
 use s3s::dto::{
-    Checksum, GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput,
+    Checksum, ETagCondition, GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput,
     Range as WantedRange, StreamingBlob,
 };
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error as answer};
 use sync_wrapper::SyncStream;
 
 use crate::checksums::{object_fields, part_fields, with_checksum};
-use crate::conditions::ReadConditions;
+use crate::conditions::{ReadConditions, split_tags};
 use crate::object_service::S3Call;
 use crate::s3_errors::{ErrorDetails as _, s3_error};
 use crate::translate::{ObjectHeaders, e_tag, http_date, last_modified, to_size, version_id};
 
 const DELETE_MARKER: HeaderName = HeaderName::from_static("x-amz-delete-marker");
 const TAG_COUNT: HeaderName = HeaderName::from_static("x-amz-tagging-count");
-const VERSION_ID: HeaderName = HeaderName::from_static("x-amz-version-id");
+pub(super) const VERSION_ID: HeaderName = HeaderName::from_static("x-amz-version-id");
 
 /// The bytes of an object that a request selects.
 struct SelectedBytes {
@@ -39,8 +39,13 @@ macro_rules! read_operation {
     ($name:ident, $input:ident, $output:ident) => {
         async fn $name(&self, input: $input) -> S3Result<(FoundBytes, $output)> {
             let tree = self.open_bucket(&input.bucket).await?;
-            let (object, properties) =
+            let (mut object, mut properties) =
                 find_content(&tree, &input.key, input.version_id.as_deref()).await?;
+            let pinned = self.pinned_tags(input.if_match.as_ref(), input.range.is_some());
+            if let Some(earlier) = find_earlier(&tree, &object, &pinned).await? {
+                object = earlier;
+                properties = tree.describe_object(&mut object).await.map_err(s3_error)?;
+            }
             let conditions = ReadConditions {
                 matches: input.if_match,
                 differs: input.if_none_match,
@@ -122,6 +127,19 @@ impl S3Call {
         Ok(self.describe_for_head(input).await?.1)
     }
 
+    /// The ETags to which a client has pinned its read.
+    fn pinned_tags(&self, matches: Option<&ETagCondition>, has_range: bool) -> Vec<String> {
+        let resumed = self.headers.get(IF_RANGE).filter(|_| has_range);
+        let resumed = resumed.and_then(|value| value.to_str().ok());
+        let listed = match matches {
+            Some(ETagCondition::ETag(tags)) => Some(tags.value()),
+            Some(ETagCondition::Any) | None => resumed,
+        };
+        listed.map_or(Vec::new(), |text| {
+            split_tags(text).map(str::to_owned).collect()
+        })
+    }
+
     /// A client that resumes a download with `If-Range` gets the whole object if that has changed.
     fn is_range_current(&self, object: &FoundObject) -> bool {
         self.headers.get(IF_RANGE).is_none_or(|seen| {
@@ -137,7 +155,7 @@ pub(super) async fn find_object(
     key: &str,
     version: Option<&str>,
 ) -> S3Result<(FoundObject, ObjectProperties)> {
-    let key = ObjectKey::new(key).map_err(|_| answer!(NoSuchKey))?;
+    let key = ObjectKey::new(key).map_err(|why| answer!(NoSuchKey, "{why}"))?;
     let mut object = match version.map(parse_version).transpose()? {
         None => match tree.find_object(&key).await {
             Err(ObjectError::NotFound { .. }) => return Err(no_such_key(tree, &key).await?),
@@ -178,6 +196,25 @@ pub(super) async fn find_content(
     };
     let properties = tree.describe_object(&mut object).await.map_err(s3_error)?;
     Ok((object, properties))
+}
+
+/// The object as it was under one of some ETags, if its file has only grown since. So a read that
+/// has begun goes on while a program appends to the file.
+async fn find_earlier(
+    tree: &ObjectTree,
+    object: &FoundObject,
+    tags: &[String],
+) -> S3Result<Option<FoundObject>> {
+    let has_tag = |it: &FoundObject| tags.iter().any(|tag| tag == e_tag(it).value());
+    if tags.is_empty() || object.record.is_some() || has_tag(object) {
+        return Ok(None);
+    }
+    let mut versions = tags.iter().filter_map(|tag| tag.parse().ok());
+    if let Some(earlier) = versions.find_map(|version| object.before_growth(version)) {
+        return Ok(Some(earlier));
+    }
+    let recorded = tree.as_recorded(object).await.map_err(s3_error)?;
+    Ok(recorded.filter(has_tag))
 }
 
 pub(super) fn parse_version(text: &str) -> S3Result<VersionId> {

@@ -11,6 +11,7 @@
 //! - `content_md5` and the checksums of a body: `checked_body` reads them from the headers,
 //!   together with those that follow the body.
 
+mod absent_settings;
 mod access_lists;
 mod bucket_settings;
 mod buckets;
@@ -22,6 +23,7 @@ mod list;
 mod list_uploads;
 mod list_versions;
 mod object_attributes;
+mod post;
 mod put;
 mod tags;
 mod uploads;

@@ -1,5 +1,6 @@
 //! Writing objects.
 
+use hyper::HeaderMap;
 use s3s::S3Result;
 use s3s::dto::{PutObjectInput, PutObjectOutput};
 
@@ -13,12 +14,21 @@ use crate::translate::{e_tag, new_version_id, object_headers};
 use crate::unsupported::check_storage;
 
 impl S3Call {
-    /// Streams an object. If the client goes away, or a sum is wrong, readers never see it.
     pub async fn put_object(&self, input: PutObjectInput) -> S3Result<PutObjectOutput> {
+        self.store_object(input, &self.headers).await
+    }
+
+    /// Streams an object. If the client goes away, or one of the sums in `sent` is wrong, readers
+    /// never see it.
+    pub(super) async fn store_object(
+        &self,
+        input: PutObjectInput,
+        sent: &HeaderMap,
+    ) -> S3Result<PutObjectOutput> {
         check_storage(input.acl, input.storage_class, input.bucket_key_enabled)?;
         let headers = object_headers!(input);
         let properties = headers.into_properties(tags_of_header(input.tagging)?);
-        let expected = ExpectedSums::from_headers(&self.headers)?;
+        let expected = ExpectedSums::from_headers(sent)?;
         let kind = expected.kind().or(kind_of(input.checksum_algorithm)?);
         let tree = self.open_bucket(&input.bucket).await?;
         let key = object_key(&input.key)?;

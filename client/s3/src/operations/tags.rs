@@ -63,6 +63,13 @@ pub(super) fn tags_of_header(header: Option<String>) -> S3Result<ObjectTags> {
     checked_tags(tag_set(pairs), OBJECT_TAGS_MAX)
 }
 
+/// The reverse of [`tags_of_header`].
+pub(super) fn header_of_tags(set: Vec<Tag>) -> S3Result<String> {
+    let mut header = form_urlencoded::Serializer::new(String::new());
+    header.extend_pairs(checked_tags(set, OBJECT_TAGS_MAX)?);
+    Ok(header.finish())
+}
+
 pub(super) fn tag_set(tags: impl IntoIterator<Item = (String, String)>) -> Vec<Tag> {
     let each = tags.into_iter().map(|(key, value)| Tag {
         key: Some(key),

@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import os
+import time
 import uuid
 from pathlib import Path
 
@@ -45,6 +46,11 @@ class Bucket:
 
     def set_versioning(self, status):
         self.put_bucket_versioning(VersioningConfiguration={"Status": status})
+
+
+def next_second():
+    """S3 has times in whole seconds. So only a change after this call has a later time than those before."""
+    time.sleep(1.02 - time.time() % 1)
 
 
 @contextlib.contextmanager

@@ -180,9 +180,21 @@ def test_a_public_bucket_serves_pages_of_the_origins_that_it_names(s3):
     assert [send(method, url, b"")[0] for method in ("PUT", "DELETE")] == [403, 403]
 
 
-def test_a_bucket_is_not_made_without_the_tags_that_it_asks_for(s3):
+def test_a_new_bucket_gets_its_tags_and_lacks_the_settings_that_tools_delete(s3):
+    bucket, tags = Bucket(s3, "tagged"), [{"Key": "a", "Value": "b"}]
+    bucket.create_bucket(CreateBucketConfiguration={"Tags": tags})
+    with refused("BucketAlreadyOwnedByYou"):
+        bucket.create_bucket(CreateBucketConfiguration={"Tags": [{"Key": "a", "Value": "other"}]})
+    assert bucket.get_bucket_tagging()["TagSet"] == tags
+    bucket.delete_public_access_block()
+    bucket.delete_bucket_ownership_controls()
+    bucket.put_bucket_encryption(ServerSideEncryptionConfiguration={"Rules": [{"BlockedEncryptionTypes": {"EncryptionType": ["NONE"]}}]})
     with refused("NotImplemented"):
-        s3.create_bucket(Bucket="tagged", CreateBucketConfiguration={"Tags": [{"Key": "a", "Value": "b"}]})
+        bucket.put_bucket_encryption(ServerSideEncryptionConfiguration={"Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}]})
+    with refused("NoSuchBucketPolicy"):
+        bucket.get_bucket_policy()
+    with refused("NotImplemented"):
+        bucket.put_public_access_block(PublicAccessBlockConfiguration={"BlockPublicAcls": True})
 
 
 def test_an_empty_condition_is_refused(bucket):

@@ -29,6 +29,11 @@ id = "reader"
 secret = "the secret of the reader"
 root = "shared"
 read-only = true
+
+[[key]]
+id = "tenant"
+secret = "the secret of the tenant"
+root = "shared"
 "#;
 
 /// A running server, which ends with this value.
@@ -116,7 +121,7 @@ async fn s3_clients_work_against_a_cluster() {
         .make_directory(InodeId::ROOT, &root, new)
         .await
         .unwrap();
-    let server = ServerProcess::start(&cluster, &[]);
+    let server = ServerProcess::start(&cluster, &["--domain=s3.test"]);
     let certify = "req -x509 -newkey rsa:2048 -nodes -subj /CN=test \
         -addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out chain.pem";
     server.run(

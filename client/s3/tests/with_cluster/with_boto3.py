@@ -6,6 +6,7 @@ import hashlib
 import hmac
 import http.client
 import os
+import ssl
 import sys
 import threading
 import time
@@ -315,6 +316,51 @@ def rights():
     assert send(signed("put_object", {"Bucket": "bucket", "Key": "x"}, reader), b"", {})[0] == 403
 
 
+def request(host, method, path, key="writer", headers=None):
+    """Sends a request to the server under another host name. Returns the status, the headers and the body."""
+    prepared = AWSRequest(method, f"http://{host}{path}", headers=headers)
+    if key:
+        S3SigV4Auth(Credentials(key, KEYS[key]), "s3", "us-east-1").add_auth(prepared)
+    connection = http.client.HTTPConnection(urllib.parse.urlsplit(ENDPOINT).netloc)
+    connection.request(method, path, b"", dict(prepared.headers) | {"Host": host})
+    answer = connection.getresponse()
+    return answer.status, answer.headers, answer.read()
+
+
+def host_names():
+    """The server has the domain s3.test. Under other names, a bucket in the host never reaches another bucket."""
+    s3.create_bucket(Bucket="my.bucket")
+    assert request("my.bucket.s3.test:9000", "PUT", "/data/hosted")[0] == 200
+    assert b"<Key>data/hosted</Key>" in request("my.bucket.s3.test", "GET", "/?list-type=2")[2]
+    for host in "s3.test", "localhost", "gateway.invalid":
+        assert request(host, "GET", "/my.bucket/data/hosted")[0] == 200, host
+    for host in "my.bucket.gateway.invalid", "missing.localhost", "missing.127.0.0.1:9000":
+        status, _, answer = request(host, "PUT", "/data/hosted")
+        assert status == 400 and b"--domain" in answer, (host, answer)
+    refused("NoSuchKey", body, "data", "hosted")
+
+
+def cross_origin():
+    """The rules of a bucket also hold for a key with a root, whose preflight requests name no key."""
+    site = "https://viewer.example"
+    s3.put_bucket_cors(Bucket="data", CORSConfiguration={"CORSRules": [{"AllowedOrigins": ["https://other.example"], "AllowedMethods": ["GET"]}]})
+    connect("tenant").create_bucket(Bucket="data")
+    connect("tenant").put_bucket_cors(Bucket="data", CORSConfiguration={"CORSRules": [{"AllowedOrigins": [site], "AllowedMethods": ["GET"]}]})
+    for host, path in ("s3.test", "/data/"), ("data.s3.test", "/"):
+        for method, status in ("GET", 200), ("PUT", 403):
+            assert request(host, "OPTIONS", path, None, headers={"Origin": site, "Access-Control-Request-Method": method})[0] == status
+        for key, allowed in ("tenant", site), ("writer", None):
+            assert request(host, "GET", path, key, headers={"Origin": site})[1]["Access-Control-Allow-Origin"] == allowed
+
+
+def older_tls():
+    context = ssl.create_default_context(cafile=os.environ["S3_CERTIFICATE"])
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    connection = http.client.HTTPSConnection(urllib.parse.urlsplit(os.environ["S3_TLS_ENDPOINT"]).netloc, context=context)
+    connection.request("GET", "/")
+    assert connection.getresponse().status == 403
+
+
 def broken():
     """What breaks off or arrives damaged is never seen."""
     key = {"Bucket": "data", "Key": "broken"}
@@ -383,7 +429,7 @@ def snapshots():
 
 
 STEPS = (buckets, objects, conditions, listings, copies, two_servers, uploads, versions, signatures, signatures_cover_headers,
-         version_2_signatures_expire, rights, broken, connections, before_snapshots)
+         version_2_signatures_expire, rights, host_names, cross_origin, older_tls, broken, connections, before_snapshots)
 for step in (snapshots,) if sys.argv[1:] == ["snapshots"] else STEPS:
     step()
     print(f"{step.__name__}: as S3 has it")

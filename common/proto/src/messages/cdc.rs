@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use crate::fsck::CdcFsckPage;
 use crate::shard::{Replace, VersionKey};
 use crate::{
-    InodeId, Name, NewAttributes, RequestId, ShardId, TransactionId, UnexpectedReply, XattrName,
+    FileTime, InodeId, Name, NewAttributes, RequestId, ShardId, TransactionId, UnexpectedReply,
+    XattrName,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +65,20 @@ impl RemovalCondition {
     pub fn of_directory(dir: InodeId) -> Self {
         let without = XattrName::new("/").expect("the name is valid, but in no namespace");
         Self { dir, without }
+    }
+
+    /// The condition that the directory still has this ctime, so that nothing about it has changed.
+    /// It needs [`CONTENT_TIMES`](crate::CONTENT_TIMES). The time travels in the name of the
+    /// attribute, because servers of 0.3.0 have fixed the fields of this message.
+    pub fn of_unchanged(dir: InodeId, FileTime(ctime): FileTime) -> Self {
+        let without = XattrName::new(format!("/{ctime}")).expect("the name is a short text");
+        Self { dir, without }
+    }
+
+    /// The time that [`RemovalCondition::of_unchanged`] was given.
+    pub fn expected_ctime(&self) -> Option<FileTime> {
+        let digits = std::str::from_utf8(self.without.as_bytes().strip_prefix(b"/")?).ok()?;
+        digits.parse().ok().map(FileTime)
     }
 }
 

@@ -77,7 +77,7 @@ impl FsckWalk<'_> {
                     })?,
                 InodePart::Xattrs => self
                     .scan_range(&range(keys::XATTRS), |walk, key, value| {
-                        walk.check_xattr(tally, key, value)
+                        walk.check_xattr(record.as_ref(), tally, key, value)
                     })?,
                 InodePart::References => {
                     self.scan_range(&range(keys::REFERENCES), |walk, key, _| {

@@ -2,7 +2,7 @@
 
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::fsck::{Finding, FindingCode};
-use eggs_proto::{InodeId, XATTR_VALUE_BYTES_MAX, XATTRS_BYTES_MAX, XATTRS_MAX};
+use eggs_proto::{ContentTime, InodeId, XATTR_VALUE_BYTES_MAX, XATTRS_BYTES_MAX, XATTRS_MAX};
 
 use super::tally::InodeTally;
 use super::walk::FsckWalk;
@@ -12,6 +12,7 @@ use crate::records::{InodeRecord, XattrRecord};
 impl FsckWalk<'_> {
     pub(super) fn check_xattr(
         &mut self,
+        record: Option<&InodeRecord>,
         tally: &mut InodeTally,
         key: &[u8],
         value: &[u8],
@@ -19,6 +20,9 @@ impl FsckWalk<'_> {
         let (inode, name) = keys::parse_xattr(key)?;
         let XattrRecord(value) = from_bytes(value)?;
         self.spend_budget(0);
+        if ContentTime::is_named(&name) && record.is_some() {
+            return Ok(()); // it does not count towards the limits
+        }
         tally.xattrs += 1;
         tally.xattr_bytes += (name.as_bytes().len() + value.len()) as u64;
         if value.len() > XATTR_VALUE_BYTES_MAX {

@@ -1,15 +1,18 @@
 //! Returns extended attributes of an inode, published or transient.
 
 use eggs_proto::shard::ShardReply;
-use eggs_proto::{InodeId, Refusal, XattrName};
+use eggs_proto::{ContentTime, InodeId, Refusal, XattrName};
 
 use crate::result::{OpReply, OpResult};
 use crate::state::StateReader;
 
 pub(crate) fn get_xattr(read: StateReader<'_>, inode: InodeId, name: &XattrName) -> OpReply {
     check_exists(read, inode)?;
-    let value = read.xattr(inode, name)?.ok_or(Refusal::NoAttribute)?;
-    Ok(ShardReply::Xattr(value.0))
+    let value = match ContentTime::is_named(name) {
+        true => read.content_time(inode)?,
+        false => read.xattr(inode, name)?.map(|record| record.0),
+    };
+    Ok(ShardReply::Xattr(value.ok_or(Refusal::NoAttribute)?))
 }
 
 pub(crate) fn list_xattrs(read: StateReader<'_>, inode: InodeId) -> OpReply {

@@ -188,6 +188,7 @@ impl ShardState<'_> {
                 self.clear_set_ids(&mut after.attributes, Some(&file.attributes));
                 let shown = self.replace_content(replaced, &before, after, replacement)?;
                 self.remove_capabilities(replaced)?;
+                self.note_content_time(replaced);
                 self.outdate_drafts(replaced)?;
                 Ok(shown)
             }

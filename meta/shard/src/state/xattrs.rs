@@ -2,7 +2,9 @@
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, from_bytes};
-use eggs_proto::{FileTime, InodeId, Refusal, Xattr, XattrName, xattrs_fit};
+use eggs_proto::{
+    CONTENT_TIMES, ContentTime, FileTime, InodeId, Refusal, Xattr, XattrName, xattrs_fit,
+};
 
 use super::{KeyRange, ShardState, StateReader};
 use crate::keys;
@@ -16,6 +18,13 @@ impl StateReader<'_> {
 
     /// All extended attributes of an inode, sorted by name. Their number is limited.
     pub(crate) fn xattrs(self, id: InodeId) -> Result<Vec<Xattr>, Fault> {
+        let mut all = self.xattr_rows(id)?;
+        all.retain(|it| !ContentTime::is_named(&it.name));
+        Ok(all)
+    }
+
+    /// The same, and the row of the [`ContentTime`].
+    fn xattr_rows(self, id: InodeId) -> Result<Vec<Xattr>, Fault> {
         let range = KeyRange::under(keys::XATTRS, &keys::inode(id));
         range.read_rows(self.store, usize::MAX, |key, value| {
             let (_, name) = keys::parse_xattr(key)?;
@@ -57,7 +66,10 @@ impl ShardState<'_> {
 
     /// Refuses an extended attribute that does not fit beside the others of an inode.
     pub(crate) fn check_room(&self, id: InodeId, name: &XattrName, value: &[u8]) -> OpResult<()> {
-        let all = self.read().xattrs(id)?;
+        let all = match self.level.permits(&CONTENT_TIMES) {
+            true => self.read().xattrs(id)?,
+            false => self.read().xattr_rows(id)?, // as replicas of 0.3.0 count
+        };
         let others = all.iter().filter(|other| other.name != *name);
         let others = others.map(|other| (&other.name, other.value.as_slice()));
         if xattrs_fit(others.chain([(name, value)])) {
@@ -69,7 +81,7 @@ impl ShardState<'_> {
 
     /// Gives an old version the extended attributes of its file.
     pub(super) fn copy_xattrs(&mut self, file: InodeId, old: InodeId) -> Result<(), Fault> {
-        for Xattr { name, value } in self.read().xattrs(file)? {
+        for Xattr { name, value } in self.read().xattr_rows(file)? {
             self.put(keys::XATTRS, &keys::xattr(old, &name), &XattrRecord(value));
         }
         Ok(())
@@ -79,7 +91,7 @@ impl ShardState<'_> {
         if planted(Bug::XattrsOutliveInode) {
             return Ok(());
         }
-        for Xattr { name, .. } in self.read().xattrs(id)? {
+        for Xattr { name, .. } in self.read().xattr_rows(id)? {
             self.store.delete(keys::XATTRS, &keys::xattr(id, &name));
         }
         Ok(())

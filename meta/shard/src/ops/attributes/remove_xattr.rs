@@ -4,13 +4,18 @@ use eggs_proto::Refusal;
 use eggs_proto::shard::RemoveXattr;
 
 use crate::operation::{Growth, Operation, PeerRole};
+use crate::prepare::PrepareContext;
 use crate::result::OpResult;
-use crate::state::ShardState;
+use crate::state::{ShardState, StateReader, check_settable};
 
 impl Operation for RemoveXattr {
     type Decision = ();
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Finishes;
+
+    fn prepare(&self, _: StateReader<'_>, _: &PrepareContext<'_>) -> OpResult<()> {
+        Ok(check_settable(&self.name)?)
+    }
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
         state.read().check_changeable(self.inode)?;

@@ -8,14 +8,19 @@ use eggs_proto::shard::SetXattr;
 use eggs_proto::{InvalidArgument, Refusal, XATTR_VALUE_BYTES_MAX, XattrMode};
 
 use crate::operation::{Growth, Operation, PeerRole};
+use crate::prepare::PrepareContext;
 use crate::records::XattrRecord;
 use crate::result::OpResult;
-use crate::state::ShardState;
+use crate::state::{ShardState, StateReader, check_settable};
 
 impl Operation for SetXattr {
     type Decision = ();
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Grows;
+
+    fn prepare(&self, _: StateReader<'_>, _: &PrepareContext<'_>) -> OpResult<()> {
+        Ok(check_settable(&self.name)?)
+    }
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
         state.read().check_changeable(self.inode)?;

@@ -40,6 +40,9 @@ pub(super) fn clamp_inode(state: &mut ShardState<'_>, inode: InodeId) -> OpResul
         }
     }
     state.put_inode(inode, &record)?;
+    if (state.read().stored_content_time(inode)?).is_some_and(|time| future.contains(time)) {
+        state.note_content_time(inode);
+    }
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::DetachDirectory;
-use eggs_proto::{InodeId, InvalidArgument, KEPT_SETTINGS, Refusal};
+use eggs_proto::{CONTENT_TIMES, InodeId, InvalidArgument, KEPT_SETTINGS, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::DirectoryStatus;
@@ -35,7 +35,9 @@ impl Operation for DetachDirectory {
                 || state.read().xattr(self.dir, &condition.without)?.is_some()
                 // The leader has checked this, but a client may have set a policy since.
                 || (state.level.permits(&KEPT_SETTINGS)
-                    && !state.read().settings(self.dir)?.is_empty()))
+                    && !state.read().settings(self.dir)?.is_empty())
+                || (state.level.permits(&CONTENT_TIMES)
+                    && (condition.expected_ctime()).is_some_and(|it| it != record.attributes.ctime)))
         {
             return Err(Refusal::Changed.into());
         }
@@ -103,6 +105,29 @@ mod tests {
         assert_eq!(detach(&mut bench, dir, T2), Err(Refusal::Locked));
         let root = detach(&mut bench, ROOT, T1);
         assert_eq!(root, Err(Refusal::Invalid(InvalidArgument::Kind)));
+    }
+
+    #[test]
+    fn chmod_fails_a_removal_that_expects_the_earlier_ctime() {
+        let mut bench = Bench::new();
+        let dir = bench.create_directory("d", 1);
+        let detach_seen = |bench: &mut Bench, ctime| {
+            bench.serve(DetachDirectory {
+                dir,
+                transaction: T1,
+                condition: Some(RemovalCondition::of_unchanged(dir, ctime)),
+            })
+        };
+        let before = bench.stat(dir).unwrap().ctime;
+        let change = eggs_proto::AttributeChange {
+            mode: Some(0o700),
+            ..Default::default()
+        };
+        let chmod = eggs_proto::shard::SetAttributes { inode: dir, change };
+        bench.change(chmod).unwrap();
+        assert_eq!(detach_seen(&mut bench, before), Err(Refusal::Changed));
+        let after = bench.stat(dir).unwrap().ctime;
+        assert_eq!(detach_seen(&mut bench, after), Ok(ShardReply::Done));
     }
 
     #[test]

@@ -9,7 +9,9 @@ use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::shard::{Dentry, NameScope, ShardReply, SortedEntry, SortedListing, SortedPage};
-use eggs_proto::{InodeId, InvalidArgument, Name, Refusal, SORT_BOUND_BYTES_MAX, XattrName};
+use eggs_proto::{
+    ContentTime, InodeId, InvalidArgument, Name, Refusal, SORT_BOUND_BYTES_MAX, XattrName,
+};
 
 use super::page::ReplyPage;
 use crate::keys::{self, NameRow, NameSection};
@@ -215,14 +217,10 @@ fn describe_files(
         return Ok(());
     }
     files.sort_unstable_by_key(|(dentry, _)| dentry.inode);
-    let xattr_keys: Vec<_> = (files.iter())
-        .map(|(dentry, _)| keys::xattr(dentry.inode, xattr))
-        .collect();
-    let values = read.store.get_many(keys::XATTRS, &xattr_keys)?;
+    let values = read_values(read, xattr, files.iter().map(|(dentry, _)| dentry.inode))?;
     let mut uncached = Vec::new();
     for ((dentry, slot), value) in files.into_iter().zip(values) {
-        let record: Option<XattrRecord> = value.as_deref().map(from_bytes).transpose()?;
-        *slot = record.map(|record| record.0);
+        *slot = value;
         if dentry.attributes.is_none() {
             uncached.push(dentry);
         }
@@ -235,6 +233,21 @@ fn describe_files(
         dentry.attributes = found.map(|record| record.attributes(dentry.inode));
     }
     Ok(())
+}
+
+/// The values that one extended attribute has in some files.
+fn read_values(
+    read: StateReader<'_>,
+    xattr: &XattrName,
+    files: impl Iterator<Item = InodeId>,
+) -> Result<Vec<Option<Vec<u8>>>, Fault> {
+    if ContentTime::is_named(xattr) {
+        return files.map(|file| read.content_time(file)).collect();
+    }
+    let keys: Vec<_> = files.map(|file| keys::xattr(file, xattr)).collect();
+    let rows = read.store.get_many(keys::XATTRS, &keys)?.into_iter();
+    let parse = |row: Vec<u8>| from_bytes(&row).map(|XattrRecord(value)| value);
+    rows.map(|row| row.map(parse).transpose()).collect()
 }
 
 #[cfg(test)]

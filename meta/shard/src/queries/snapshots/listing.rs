@@ -1,5 +1,6 @@
 //! Lists frozen directories and directories `.snapshots`.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, from_bytes};
@@ -9,7 +10,7 @@ use eggs_proto::shard::{
 };
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
 use eggs_proto::{
-    Attributes, InodeId, InvalidArgument, Name, NameHash, Refusal, SORT_BOUND_BYTES_MAX,
+    Attributes, InodeId, InvalidArgument, Name, NameHash, Refusal, SORT_BOUND_BYTES_MAX, Time,
 };
 
 use super::catalog::{root_dentry, shown_catalog};
@@ -27,8 +28,10 @@ use crate::state::{FoundEntry, StateReader};
 const ENTRY_BYTES: usize = 100;
 /// Most entries that a page of `ListFrozen` leaves out.
 const SKIPPED_MAX: usize = if cfg!(test) { 2 } else { 16 * FROZEN_BATCH_MAX };
-/// Most frozen inodes that are read at once. This limits the memory for those that do not fit.
-const INODES_AT_ONCE: usize = 256;
+/// Most frozen inodes that are read at once. This limits the memory for those that do not fit into
+/// the page. The inodes of a page lie side by side in another order, so smaller batches would each
+/// read all their blocks.
+const INODES_AT_ONCE: usize = FROZEN_BATCH_MAX;
 
 /// The position at which a listing continues after a cursor.
 pub(super) fn position_after(after: Option<&DirectoryCursor>) -> Vec<u8> {
@@ -92,12 +95,14 @@ pub(super) fn list_sorted(
     let (mut page, from) = (ReplyPage::new(listing.limit), first_bound(listing));
     let wanted = page.entries_left() + 1;
     let mut rows: Vec<(Name, EntryRecord)> = Vec::new();
+    let mut snapshot_times = BTreeMap::new();
     if let Some(tree) = listing.dir.catalog_owner() {
         for info in shown_catalog(read, tree)?.published() {
             let (end, inode, source) = (None, info.id.root, None);
             let position = key::sort_key(&info.name, inode);
             if position >= from && position.starts_with(&listing.prefix) {
                 rows.push((info.name.clone(), EntryRecord { end, inode, source }));
+                snapshot_times.insert(inode, info.created);
             }
         }
         rows.sort_by_cached_key(|(name, entry)| key::sort_key(name, entry.inode));
@@ -114,7 +119,7 @@ pub(super) fn list_sorted(
     add_details(read, rows, |name, inode, record| {
         let dentry = Some(eggs_proto::shard::Dentry {
             inode,
-            created: eggs_proto::Time(0),
+            created: snapshot_times.get(&inode).copied().unwrap_or(Time(0)),
             attributes: record.as_ref().map(|record| record.to_stat(inode)),
         });
         let xattr = record.and_then(|record| take_xattr(record.image, &listing.xattr));

@@ -53,6 +53,7 @@ impl Operation for CommitContent {
         let committed = change_content(state, self, decision)?;
         if is_published {
             state.remove_capabilities(committed.attributes.inode)?;
+            state.note_content_time(committed.attributes.inode);
         }
         Ok(committed)
     }
