@@ -123,6 +123,14 @@ def tabulate_training(page, target, wanted):
     return format_table(columns, [row[: len(columns)] for row in rows]) + run.cite(page)
 
 
+def tabulate_s3(page):
+    run, rows = SavedRun("bench-s3"), []
+    for job in S3_JOBS:
+        own, *others = times = [run[f"{job}: {key}: time"] for key in S3_SERVERS.values()]
+        rows.append([job, *(format_figure(it, "s") for it in times), *compare_with_target(own / min(others), 0.8)])
+    return format_table(["job", *S3_SERVERS, "EggsFS ÷ the faster peer", "target"], rows) + run.cite(page)
+
+
 def tabulate_accelerators(page):
     runs = {"loopback": SavedRun("bench-jobs"), "2 ms": SavedRun("bench-jobs-delayed"), "a hung disk": SavedRun("bench-jobs-hung")}
     rows = (
@@ -209,6 +217,8 @@ TRAINING = {
 READING = [job for job in TRAINING if job.endswith(("cold", "again"))]
 WORKLOADS = ["volumes", "packed images", "cubes"]
 SYSTEMS = {"EggsFS": "eggs", "MooseFS": "mfs", "CephFS": "ceph", "local disk": "local"}
+S3_SERVERS = {"EggsFS": "eggs", "SeaweedFS": "seaweedfs", "MinIO": "minio"}
+S3_JOBS = ["large upload", "large download", "GET of 110 KB", "listing"]
 MAIN_JOBS = [
     "save model",
     "load model, cold",
@@ -231,6 +241,7 @@ TABLES = {
     "training with a hung disk": lambda page: tabulate_training(page, "bench-jobs-hung", dict.fromkeys(READING)),
     "cached training": lambda page: tabulate_training(page, "bench-jobs-cached", {"epoch, cold": None, "later epoch, cold": 2.5}),
     "accelerators": tabulate_accelerators,
+    "object jobs": tabulate_s3,
     "kernel client": lambda page: copy_table(page, "bench-kmod", "dist"),
     "stages": lambda page: tabulate_ci(page, "stage", "minutes"),
     "slowest tests": lambda page: tabulate_ci(page, "test", "s"),
