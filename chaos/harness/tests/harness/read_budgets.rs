@@ -21,11 +21,9 @@ fn a_stream_that_has_to_decode_fetches_few_bytes_twice() -> Result<()> {
         let file = client
             .resolve(b"/large".as_slice(), FollowLast::Yes)
             .await?;
-        let extent = client
-            .extents(file.inode)
-            .await?
-            .pop()
-            .context("no extent")?;
+        // A stream needs most bytes for its first extent, because its window is still small there.
+        let extents = client.extents(file.inode).await?;
+        let extent = extents.into_iter().next().context("no extent")?;
         let ExtentBody::Blocks { blocks, .. } = extent.body else {
             anyhow::bail!("no blocks");
         };
@@ -50,9 +48,9 @@ fn a_stream_that_has_to_decode_fetches_few_bytes_twice() -> Result<()> {
             assert!(read == content);
             Ok(())
         })?;
-        // Only the first extent is read in parts.
+        // Only the beginning of the file is read in parts.
         eprintln!("{fetched} bytes for {bytes}");
-        ensure!(fetched as usize <= bytes + (70 << 20), "{fetched} bytes");
+        ensure!(fetched as usize <= bytes + (30 << 20), "{fetched} bytes");
         Ok(())
     })
 }

@@ -72,18 +72,28 @@ pub(super) struct ReadaheadContext<'a> {
 }
 
 impl ReadaheadContext<'_> {
-    /// If a stream enters an extent at `offset` whose data has to be decoded, returns the end of
-    /// its first stripe. Decoding needs the whole stripe, so parts would fetch its bytes twice.
-    fn end_of_degraded_stripe(&self, offset: u64) -> Option<u64> {
-        let extent = self.layout.known_extent(offset)?;
+    /// If a stream reaches data that has to be decoded, returns the end of that stripe. Decoding
+    /// needs the whole stripe, so parts would fetch its bytes twice.
+    ///
+    /// A stream that has come from another extent is long, so any lost cell counts. Otherwise only
+    /// those in `wanted` do, because the reader may want just the header of the file.
+    fn end_of_degraded_stripe(&self, wanted: &Range<u64>) -> Option<u64> {
+        let extent = self.layout.known_extent(wanted.start)?;
         let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
             return None;
         };
         let data = blocks.get(..layout.scheme.data.into())?;
+        let cell_bytes = u64::from(layout.cell_bytes);
+        let stripe_bytes = cell_bytes * data.len() as u64;
+        let stored = (wanted.start - extent.offset).saturating_add(extent.skipped_bytes());
+        let within = stored.checked_rem(stripe_bytes)?;
+        let reach = match wanted.start > 0 && wanted.start == extent.offset {
+            true => stripe_bytes,
+            false => stripe_bytes.min(within + (wanted.end - wanted.start)),
+        };
+        let cells = &data[(within / cell_bytes) as usize..reach.div_ceil(cell_bytes) as usize];
         let is_lost = |block| source_quality(self.inner, block) != SourceQuality::Good;
-        let is_entered = offset > 0 && offset == extent.offset;
-        (is_entered && data.len() > 1 && data.iter().any(is_lost))
-            .then(|| offset + u64::from(layout.cell_bytes) * data.len() as u64)
+        (data.len() > 1 && cells.iter().any(is_lost)).then(|| wanted.start + stripe_bytes - within)
     }
 }
 
@@ -121,7 +131,7 @@ impl ReadaheadSegments {
         state.last_read = Some(Instant::now());
         let has_memory = &mut state.has_memory;
         let request = |mut wanted: Range<u64>, limit: u64| {
-            if let Some(end) = context.end_of_degraded_stripe(wanted.start) {
+            if let Some(end) = context.end_of_degraded_stripe(&wanted) {
                 wanted.end = wanted.end.max(end.min(limit));
             }
             let border = context
