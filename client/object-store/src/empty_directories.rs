@@ -9,6 +9,8 @@ use eggs_client::{
     OptionalResult as _, Refusal, RemovalCondition,
 };
 use futures::future::{BoxFuture, try_join};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use parking_lot::Mutex;
 
 use crate::directories::{is_implicit, listing_of};
 use crate::object_error::key_error;
@@ -18,6 +20,8 @@ use crate::{KeyListing, ObjectError, ObjectKey, ObjectTree, Versioning};
 
 /// Most empty directories and symlinks that go in one request.
 const EMPTY_MAX: usize = 100_000;
+/// Entries that are listed, checked or removed at the same time.
+const ENTRIES_PARALLEL: usize = 32;
 
 /// Why a tree of empty directories has to go.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,7 +34,6 @@ pub(crate) enum RemovalCause {
 }
 
 /// A directory or symlink that is about to go.
-#[derive(Clone)]
 struct SpentEntry {
     parent: InodeId,
     name: Name,
@@ -44,6 +47,15 @@ impl SpentEntry {
         let path = self.path.clone();
         ObjectError::Kept { path }
     }
+}
+
+/// Works on several entries at a time, and stops at the first error.
+fn for_each_entry<'a, F: Future<Output = Result<(), ObjectError>> + Send + 'a>(
+    entries: &'a [SpentEntry],
+    work: impl FnMut(&'a SpentEntry) -> F + Send + 'a,
+) -> BoxFuture<'a, Result<(), ObjectError>> {
+    let entries = stream::iter(entries).map(Ok);
+    Box::pin(entries.try_for_each_concurrent(ENTRIES_PARALLEL, work))
 }
 
 impl ObjectTree {
@@ -148,17 +160,19 @@ impl ObjectTree {
                 inode,
                 path: key.to_string(),
             };
-            let spent = self.find_spent(key, top).await?;
+            let levels = self.find_spent(key, top).await?;
+            let is_named =
+                |entry: &SpentEntry| entry.inode == inode && cause == RemovalCause::Requested;
             // Nothing goes unless all can.
-            for (at, entry) in spent.iter().enumerate() {
-                let may_go = self.may_go(entry, cause, at == 0).await.if_found();
-                if may_go.map_err(key_error(key))? == Some(false) {
-                    return Err(entry.kept_error());
+            let check = |entry| async move {
+                let may_go = self.may_go(entry, cause, is_named(entry)).await.if_found();
+                match may_go.map_err(key_error(key))? {
+                    Some(false) => Err(entry.kept_error()),
+                    Some(true) | None => Ok(()),
                 }
-            }
-            for (at, entry) in spent.iter().enumerate().rev() {
-                let is_named = at == 0 && cause == RemovalCause::Requested;
-                let removed = match is_named {
+            };
+            let remove = |entry| async move {
+                let removed = match is_named(entry) {
                     true => self.client.remove_directory(parent, &entry.name).await,
                     false => self.remove_spent(entry).await,
                 };
@@ -168,9 +182,15 @@ impl ObjectTree {
                         | Refusal::HasSnapshots
                         | Refusal::NotDirectory
                         | Refusal::Changed,
-                    )) => return Err(key.in_the_way()),
-                    removed => _ = removed.map_err(key_error(key))?,
+                    )) => Err(key.in_the_way()),
+                    removed => removed.map(drop).map_err(key_error(key)),
                 }
+            };
+            for level in &levels {
+                for_each_entry(level, check).await?;
+            }
+            for level in levels.iter().rev() {
+                for_each_entry(level, remove).await?;
             }
             Ok(true)
         })
@@ -189,51 +209,66 @@ impl ObjectTree {
         Ok(false)
     }
 
-    /// All entries of a tree that has no objects, each after its directory.
+    /// All entries of a tree that has no objects, by their depth.
     async fn find_spent(
         &self,
         key: &ObjectKey,
         top: SpentEntry,
-    ) -> Result<Vec<SpentEntry>, ObjectError> {
-        let (mut found, mut next) = (vec![top], 0);
-        while let Some(SpentEntry { inode, path, .. }) = found.get(next).cloned() {
-            next += 1;
-            let mut listing = inode.is_directory().then(|| listing_of(inode, 16));
-            while let Some(request) = &mut listing {
-                let page = self.client.list_sorted(request.clone()).await;
-                let page = page.map_err(key_error(key))?;
-                if page.own_xattr.is_some() || found.len() > EMPTY_MAX {
-                    return Err(key.in_the_way());
-                }
-                for entry in page.entries {
-                    let below = entry.dentry.filter(|it| it.inode.kind() != InodeKind::File);
-                    request.from = entry.next_from();
-                    found.push(SpentEntry {
-                        parent: inode,
-                        inode: below.ok_or_else(|| key.in_the_way())?.inode,
-                        path: format!("{path}/{}", entry.name),
-                        name: entry.name,
-                    });
-                }
-                request.limit = LIST_ENTRIES_MAX;
-                listing.take_if(|_| !page.more);
-            }
+    ) -> Result<Vec<Vec<SpentEntry>>, ObjectError> {
+        let (mut levels, mut level, mut count) = (Vec::new(), vec![top], 1);
+        while !level.is_empty() {
+            let below = Mutex::new(Vec::new());
+            let list = |entry| self.list_spent(key, entry, &below, EMPTY_MAX - count);
+            for_each_entry(&level, list).await?;
+            levels.push(std::mem::replace(&mut level, below.into_inner()));
+            count += level.len();
         }
-        Ok(found)
+        Ok(levels)
+    }
+
+    /// Adds the entries of a directory to `found`, which may have `room` entries.
+    async fn list_spent(
+        &self,
+        key: &ObjectKey,
+        dir: &SpentEntry,
+        found: &Mutex<Vec<SpentEntry>>,
+        room: usize,
+    ) -> Result<(), ObjectError> {
+        let mut listing = dir.inode.is_directory().then(|| listing_of(dir.inode, 16));
+        while let Some(request) = &mut listing {
+            let page = self.client.list_sorted(request.clone()).await;
+            let (page, mut found) = (page.map_err(key_error(key))?, found.lock());
+            if page.own_xattr.is_some() || found.len() + page.entries.len() > room {
+                return Err(key.in_the_way());
+            }
+            for entry in page.entries {
+                let below = entry.dentry.filter(|it| it.inode.kind() != InodeKind::File);
+                request.from = entry.next_from();
+                found.push(SpentEntry {
+                    parent: dir.inode,
+                    inode: below.ok_or_else(|| key.in_the_way())?.inode,
+                    path: format!("{}/{}", dir.path, entry.name),
+                    name: entry.name,
+                });
+            }
+            request.limit = LIST_ENTRIES_MAX;
+            listing.take_if(|_| !page.more);
+        }
+        Ok(())
     }
 
     async fn may_go(
         &self,
         entry: &SpentEntry,
         cause: RemovalCause,
-        is_top: bool,
+        is_named: bool,
     ) -> Result<bool, ClientError> {
         let own = self.client.stat(entry.inode).await?;
         if !own.inode.is_directory() {
             return Ok(cause == RemovalCause::Requested && SpecialKind::of_mode(own.mode).is_none());
         }
         let settings = self.client.directory_settings(entry.inode).await?;
-        if is_top && cause == RemovalCause::Requested {
+        if is_named {
             return match settings.refusal_for_clients() {
                 Some(refusal) => Err(refusal.into()),
                 None => Ok(!settings.0.contains(&DirectorySetting::Snapshots)),
