@@ -5,21 +5,21 @@
 //!
 //! **Invariant:** the server reads a bucket from the path only if the host name cannot have one.
 
+use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use dns_lookup::LookupErrorKind;
 use hyper::http::uri::Authority;
 use quick_cache::sync::Cache;
 use s3s::S3Result;
 use s3s::host::{S3Host, VirtualHost};
 use s3s::path::check_bucket_name;
 
-/// How long the server remembers whether a domain has a wildcard.
-const WILDCARD_REMEMBERED: Duration = Duration::from_secs(60);
-/// A name server that is silent for so long counts as one without a wildcard.
-const LOOKUP_MAX: Duration = Duration::from_secs(1);
-const DOMAINS_REMEMBERED: usize = 256;
+/// The server asks DNS about a name again after this time.
+const ANSWER_FRESH: Duration = Duration::from_secs(10);
+const NAMES_REMEMBERED: usize = 256;
 
 /// Where a request names its bucket.
 #[derive(Debug, PartialEq, Eq)]
@@ -36,7 +36,23 @@ pub enum BucketPlace {
 #[derive(Clone)]
 pub struct HostNames {
     domains: Arc<[String]>,
-    wildcards: Arc<Cache<String, (Instant, bool)>>,
+    doubts: Arc<Cache<String, (Instant, Option<NameDoubt>)>>,
+    resolve: Resolver,
+}
+
+/// Says whether a name leads to an address; `None` if no name server answers. It may block.
+type Resolver = fn(&str) -> Option<bool>;
+
+/// Why a host name may begin with a bucket, even if that bucket does not exist.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NameDoubt {
+    #[error("every name in its domain leads to an address")]
+    Wildcard,
+    /// The client has another view of DNS, which may have a wildcard.
+    #[error("the server's DNS does not know that name")]
+    Unlisted,
+    #[error("the server's DNS does not answer")]
+    NoAnswer,
 }
 
 /// Checks a value of `--domain`, and returns it in lower case.
@@ -57,7 +73,8 @@ impl HostNames {
     pub fn new(domains: Vec<String>) -> Self {
         Self {
             domains: domains.into(),
-            wildcards: Arc::new(Cache::new(DOMAINS_REMEMBERED)),
+            doubts: Arc::new(Cache::new(NAMES_REMEMBERED)),
+            resolve: resolve_name,
         }
     }
 
@@ -78,29 +95,62 @@ impl HostNames {
         }
     }
 
-    /// Returns true if each name beside this one leads somewhere, too. A client could then have
-    /// reached the server with the name of a bucket that does not exist.
-    pub async fn is_under_wildcard(&self, name: &str) -> bool {
-        let Some((_, domain)) = name.split_once('.') else {
-            return false;
-        };
-        // Clients resolve the first kind by themselves (RFC 6761), and the second is no real name.
-        let is_address = |(dot, _)| name[dot + 1..].parse::<IpAddr>().is_ok();
-        if name.ends_with(".localhost") || name.match_indices('.').any(is_address) {
-            return true;
+    /// Returns `None` if DNS shows that someone has given a server just this name.
+    ///
+    /// Only the first request to a name waits for DNS. While no name server answers, the last answer
+    /// holds.
+    pub async fn find_doubt(&self, name: &str) -> Option<NameDoubt> {
+        let first = async { Ok::<_, Infallible>((Instant::now(), self.ask_dns(name).await)) };
+        let Ok((asked, doubt)) = self.doubts.get_or_insert_async(name, first).await;
+        if asked.elapsed() > ANSWER_FRESH {
+            let (names, name) = (self.clone(), name.to_owned());
+            self.doubts.insert(name.clone(), (Instant::now(), doubt));
+            tokio::spawn(async move { names.refresh_doubt(name).await });
         }
-        let known = self.wildcards.get(domain);
-        if let Some((_, has_one)) = known.filter(|(at, _)| at.elapsed() < WILDCARD_REMEMBERED) {
-            return has_one;
+        doubt
+    }
+
+    async fn refresh_doubt(&self, name: String) {
+        let doubt = self.ask_dns(&name).await;
+        if doubt != Some(NameDoubt::NoAnswer) {
+            self.doubts.insert(name, (Instant::now(), doubt));
         }
-        let probe = tokio::net::lookup_host((format!("eggs-wildcard-probe.{domain}."), 0));
-        let has_one = matches!(tokio::time::timeout(LOOKUP_MAX, probe).await, Ok(Ok(_)));
-        (self.wildcards).insert(domain.to_owned(), (Instant::now(), has_one));
-        has_one
+    }
+
+    async fn ask_dns(&self, name: &str) -> Option<NameDoubt> {
+        let (name, resolve) = (name.to_owned(), self.resolve);
+        let asked = tokio::task::spawn_blocking(move || probe_name(&name, resolve));
+        asked.await.unwrap_or(Some(NameDoubt::NoAnswer))
     }
 }
 
-/// The buckets with which a host name could begin.
+/// Looks up a name, and a made-up one in the same domain.
+fn probe_name(name: &str, resolve: Resolver) -> Option<NameDoubt> {
+    // Clients resolve all of these by themselves (RFC 6761).
+    if name.ends_with(".localhost") {
+        return Some(NameDoubt::Wildcard);
+    }
+    let domain = name.split_once('.').map_or("", |(_, domain)| domain);
+    let made_up = format!("eggs-wildcard-probe.{domain}");
+    match (resolve(name), resolve(&made_up)) {
+        (Some(true), Some(false)) => None,
+        (_, Some(true)) => Some(NameDoubt::Wildcard),
+        (Some(false), _) => Some(NameDoubt::Unlisted),
+        (None, _) | (_, None) => Some(NameDoubt::NoAnswer),
+    }
+}
+
+/// The resolver of the standard library does not tell a missing name from a missing answer.
+fn resolve_name(name: &str) -> Option<bool> {
+    match dns_lookup::lookup_host(name).map_err(|error| error.kind()) {
+        Ok(_) => Some(true),
+        Err(LookupErrorKind::NoName | LookupErrorKind::NoData) => Some(false),
+        Err(_) => None,
+    }
+}
+
+/// The buckets with which a host name could begin. They are few, because a bucket has at most 63
+/// characters.
 pub fn possible_buckets(name: &str) -> impl Iterator<Item = &str> {
     let beginnings = name.match_indices('.').map(|(dot, _)| &name[..dot]);
     beginnings.filter(|bucket| check_bucket_name(bucket))
@@ -134,6 +184,45 @@ mod tests {
         assert_eq!(buckets, ["s3.my-site"]);
         for bad in ["", "http://s3", "s3:9000", "10.0.0.1", "*.s3"] {
             assert!(parse_domain(bad).is_err(), "{bad}");
+        }
+    }
+
+    fn made_up_dns(name: &str) -> Option<bool> {
+        match name.split_once('.')? {
+            ("store", _) | (_, "wild.org") => Some(true),
+            (_, "down.org") => None,
+            _ => Some(false),
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_name_with_a_record_of_its_own_is_beyond_doubt() {
+        let mut names = HostNames::new(Vec::new());
+        names.resolve = made_up_dns;
+        for (name, doubt) in [
+            ("store.site.org", None),
+            ("store.wild.org", Some(NameDoubt::Wildcard)),
+            ("store.localhost", Some(NameDoubt::Wildcard)),
+            ("other.site.org", Some(NameDoubt::Unlisted)),
+            ("store.down.org", Some(NameDoubt::NoAnswer)),
+            ("other.down.org", Some(NameDoubt::NoAnswer)),
+        ] {
+            assert_eq!(names.find_doubt(name).await, doubt, "{name}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_answer_holds_until_dns_gives_another_one() {
+        let (mut names, name) = (HostNames::new(Vec::new()), "store.site.org");
+        let changes: [(Resolver, _); 3] = [
+            (made_up_dns, None),
+            (|_| None, None),
+            (|_| Some(true), Some(NameDoubt::Wildcard)),
+        ];
+        for (resolve, doubt) in changes {
+            names.resolve = resolve;
+            names.refresh_doubt(name.to_owned()).await;
+            assert_eq!(names.find_doubt(name).await, doubt);
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use eggs_object_store::{KeyListing, KeyWalk, ObjectKey, ObjectTree};
+use futures::future::try_join_all;
 use hyper::header::HOST;
 use hyper::{HeaderMap, Uri};
 use parking_lot::Mutex;
@@ -12,9 +13,6 @@ use crate::access_keys::AccessGate;
 use crate::checked_body::{SentDocument, SentForm};
 use crate::host_names::{BucketPlace, HostNames, possible_buckets};
 use crate::s3_errors::{bucket_error, s3_error};
-
-/// A bucket has at most 63 characters, and so at most this many labels.
-const LABELS_MAX: usize = 32;
 
 /// Serves the directories of a tree as buckets.
 #[derive(Clone)]
@@ -67,26 +65,28 @@ impl ObjectService {
 
     /// Refuses a request to an unknown host name, unless that cannot begin with a bucket.
     async fn check_host(&self, key_id: Option<&str>, name: &str) -> S3Result<()> {
-        let mut suspect = None;
-        for bucket in possible_buckets(name).take(LABELS_MAX) {
-            match self.open_bucket(key_id, bucket).await {
-                Ok(_) => suspect = suspect.or(Some(bucket)),
-                Err(error) if *error.code() == S3ErrorCode::SlowDown => return Err(error),
-                Err(_) => {}
-            }
-        }
-        if suspect.is_none() && self.hosts.is_under_wildcard(name).await {
-            suspect = possible_buckets(name).next();
-        }
-        let Some(bucket) = suspect else {
+        let Some(first) = possible_buckets(name).next() else {
             return Ok(());
+        };
+        let lookups = possible_buckets(name).map(|bucket| async move {
+            match self.open_bucket(key_id, bucket).await {
+                Err(error) if *error.code() == S3ErrorCode::NoSuchBucket => Ok(None),
+                opened => opened.map(|_| Some(bucket)),
+            }
+        });
+        let (bucket, reason) = match try_join_all(lookups).await?.into_iter().flatten().next() {
+            Some(bucket) => (bucket, "that bucket exists".to_owned()),
+            None => match self.hosts.find_doubt(name).await {
+                Some(doubt) => (first, doubt.to_string()),
+                None => return Ok(()),
+            },
         };
         let domain = &name[bucket.len() + 1..];
         Err(answer!(
             InvalidRequest,
-            "the server cannot tell whether '{bucket}' in the host name {name} is a bucket: if it \
-             is, use path-style addresses or start eggss3 with --domain {domain}; otherwise start \
-             it with --domain {name}"
+            "the host name {name} may begin with the bucket '{bucket}', because {reason}: if it \
+             does, use path-style addresses or start eggss3 with --domain {domain}; otherwise \
+             start it with --domain {name}"
         ))
     }
 

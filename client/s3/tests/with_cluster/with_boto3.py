@@ -332,11 +332,12 @@ def host_names():
     s3.create_bucket(Bucket="my.bucket")
     assert request("my.bucket.s3.test:9000", "PUT", "/data/hosted")[0] == 200
     assert b"<Key>data/hosted</Key>" in request("my.bucket.s3.test", "GET", "/?list-type=2")[2]
-    for host in "s3.test", "localhost", "gateway.invalid":
+    for host in "s3.test", "localhost", "gw.invalid":
         assert request(host, "GET", "/my.bucket/data/hosted")[0] == 200, host
-    for host in "my.bucket.gateway.invalid", "missing.localhost", "missing.127.0.0.1:9000":
+    for host in "my.bucket.gateway.invalid", "missing.gateway.invalid", "missing.localhost", "missing.127.0.0.1:9000":
         status, _, answer = request(host, "PUT", "/data/hosted")
         assert status == 400 and b"--domain" in answer, (host, answer)
+        assert (b"that bucket exists" in answer) == host.startswith("my.bucket"), (host, answer)
     refused("NoSuchKey", body, "data", "hosted")
 
 
