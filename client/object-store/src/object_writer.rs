@@ -4,8 +4,9 @@ use std::ops::Range;
 use std::time::SystemTime;
 
 use eggs_client::{
-    AclKind, ClientError, Dentry, FileTime, FileWriter, InodeId, InodeKind, NewAttributes,
-    OptionalResult as _, Publication, PublishTarget, Published, Refusal, Replace, Xattr, XattrMode,
+    AclKind, ClientError, Dentry, FileReader, FileTime, FileWriter, InodeId, InodeKind,
+    NewAttributes, OptionalResult as _, Publication, PublishTarget, Published, Refusal, Replace,
+    Xattr, XattrMode,
 };
 use futures::future::{BoxFuture, try_join, try_join_all};
 
@@ -137,10 +138,20 @@ impl ObjectWriter {
             let bytes = &object.inline[range.start as usize..range.end as usize];
             return self.write(bytes).await;
         }
-        self.prepare_for(range.end - range.start).await?;
         let reader = self.tree.open_reader(object).await?;
-        let copied = self.file.append_from(&reader, range).await;
-        copied.map_err(key_error(&object.key))
+        self.append_opened(&object.key, &reader, range).await
+    }
+
+    /// Like [`ObjectWriter::copy_from`], for an object whose file is open. Errors name its key.
+    pub(crate) async fn append_opened(
+        &mut self,
+        key: &str,
+        reader: &FileReader,
+        range: Range<u64>,
+    ) -> Result<(), ObjectError> {
+        self.prepare_for(range.end - range.start).await?;
+        let copied = self.file.append_from(reader, range).await;
+        copied.map_err(key_error(&key))
     }
 
     /// Appends a whole object of a tree of this cluster. A copy onto its own key also keeps the

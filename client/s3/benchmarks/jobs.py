@@ -23,7 +23,8 @@ SAMPLE_BYTES = 110_000
 WORKERS, LOADERS = 4, 16
 # A peer answers with an error of the server until its disks have registered.
 ATTEMPTS = 60
-CONTENT = os.urandom(PART_BYTES)
+# A run with --filled expects the bytes of the earlier one.
+CONTENT = random.Random(0).randbytes(PART_BYTES)
 
 
 class S3Connection:

@@ -4,13 +4,11 @@ use eggs_client::proto::LIST_ENTRIES_MAX;
 use eggs_client::{ClientError, InodeId, InodeKind, SortedEntry, SortedListing, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
-use super::{ListedUpload, UploadTarget, parse_name};
+use super::{IN_FLIGHT, ListedUpload, UploadTarget, parse_name};
 use crate::directories::listing_of;
 use crate::object_error::key_error;
 use crate::{ObjectError, ObjectTree};
 
-/// Directories read or parts removed at the same time.
-const IN_FLIGHT: usize = 32;
 /// Largest description of an upload, in bytes.
 const TARGET_BYTES_MAX: usize = 2 << 20;
 

@@ -24,6 +24,8 @@ pub(crate) use spool::SpoolDirectories;
 
 /// The highest number of a part, as in S3.
 pub const PART_NUMBER_MAX: u32 = 10_000;
+/// Directories that are read, or parts that are opened or removed, at the same time.
+const IN_FLIGHT: usize = 32;
 
 /// Names an upload. Every client of the tree that knows it may add parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use eggs_client::{AttributeChange, ClientError, InodeId, Replace};
+use futures::future::try_join_all;
 
-use super::{UploadId, UploadTarget, parse_name};
+use super::{IN_FLIGHT, UploadId, UploadTarget, parse_name};
 use crate::object_error::key_error;
 use crate::properties::to_json;
 use crate::{
@@ -154,14 +155,21 @@ impl OpenUpload {
         let properties = ObjectProperties::from_xattrs(&self.intent.xattrs);
         let mut writer = self.tree.begin_object(&self.key, &properties).await?;
         writer.upload = Some(self.id);
-        for part in parts {
-            match writer.copy_from(part, 0..part.version.size).await {
-                // The part has arrived once more, or the upload has ended.
-                Err(ObjectError::NotFound { key }) => return Err(ObjectError::Contended { key }),
-                copied => copied?,
+        let append_all = async {
+            for some in parts.chunks(IN_FLIGHT) {
+                let readers = some.iter().map(|part| self.tree.open_reader(part));
+                for (part, reader) in some.iter().zip(try_join_all(readers).await?) {
+                    let whole = 0..part.version.size;
+                    writer.append_opened(&part.key, &reader, whole).await?;
+                }
             }
+            Ok(())
+        };
+        match append_all.await {
+            // A part has arrived once more, or the upload has ended.
+            Err(ObjectError::NotFound { key }) => Err(ObjectError::Contended { key }),
+            appended => appended.map(|()| writer),
         }
-        Ok(writer)
     }
 
     /// Removes the parts of a completed upload. After a failure they stay until uploads expire.
