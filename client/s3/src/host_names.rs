@@ -97,8 +97,8 @@ impl HostNames {
 
     /// Returns `None` if DNS shows that someone has given a server just this name.
     ///
-    /// Only the first request to a name waits for DNS. While no name server answers, the last answer
-    /// holds.
+    /// Only the first request to a name waits for DNS. While no name server answers, the last
+    /// answer holds.
     pub async fn find_doubt(&self, name: &str) -> Option<NameDoubt> {
         let first = async { Ok::<_, Infallible>((Instant::now(), self.ask_dns(name).await)) };
         let Ok((asked, doubt)) = self.doubts.get_or_insert_async(name, first).await;
