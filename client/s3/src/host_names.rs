@@ -19,6 +19,8 @@ use s3s::path::check_bucket_name;
 
 /// The server asks DNS about a name again after this time.
 const ANSWER_FRESH: Duration = Duration::from_secs(10);
+/// The server forgets the answer for a name that has had no request for this long.
+const ANSWER_KEPT: Duration = Duration::from_secs(60);
 const NAMES_REMEMBERED: usize = 256;
 
 /// Where a request names its bucket.
@@ -95,11 +97,13 @@ impl HostNames {
         }
     }
 
-    /// Returns `None` if DNS shows that someone has given a server just this name.
+    /// Returns `None` if DNS has a record for just this name, and no wildcard beside it.
     ///
-    /// Only the first request to a name waits for DNS. While no name server answers, the last
-    /// answer holds.
+    /// A request waits for DNS only if the name is new, or was not used for a while. As long as a
+    /// name is in use and no name server answers, the last answer holds.
     pub async fn find_doubt(&self, name: &str) -> Option<NameDoubt> {
+        let is_outdated = |(asked, _): &(Instant, _)| asked.elapsed() > ANSWER_KEPT;
+        self.doubts.remove_if(name, is_outdated);
         let first = async { Ok::<_, Infallible>((Instant::now(), self.ask_dns(name).await)) };
         let Ok((asked, doubt)) = self.doubts.get_or_insert_async(name, first).await;
         if asked.elapsed() > ANSWER_FRESH {
@@ -224,5 +228,14 @@ mod tests {
             names.refresh_doubt(name.to_owned()).await;
             assert_eq!(names.find_doubt(name).await, doubt);
         }
+    }
+
+    #[tokio::test]
+    async fn a_request_after_a_pause_sees_a_new_wildcard() {
+        let (mut names, name) = (HostNames::new(Vec::new()), "store.wild.org");
+        names.resolve = made_up_dns;
+        let long_ago = Instant::now().checked_sub(2 * ANSWER_KEPT).unwrap();
+        names.doubts.insert(name.to_owned(), (long_ago, None));
+        assert_eq!(names.find_doubt(name).await, Some(NameDoubt::Wildcard));
     }
 }
