@@ -50,8 +50,8 @@ impl FileSystem {
         ledger: Ledger,
     ) -> Arc<Self> {
         let rule = match planted(MountBug::AcceptedBytesRefused) {
-            true => QuotaRule::Strict,
             false => QuotaRule::Accepted,
+            true => QuotaRule::Strict,
         };
         let mount = MountContext::new(client.with_quota_rule(rule), settings, ledger);
         mount.names.lock().add_reference(to_node(root));

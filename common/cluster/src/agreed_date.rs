@@ -17,16 +17,18 @@ pub fn agreed_date(samples: &[ClockSample]) -> Option<Time> {
     }
     let mut walls: Vec<Time> = samples.iter().map(|sample| sample.wall).collect();
     walls.sort_unstable();
-    if planted(Bug::LatestClockWins) {
-        return walls.last().copied();
-    }
     let mut runs = walls.windows(majority);
-    if let Some(run) = runs.find(|run| clocks_agree(run[0], run[majority - 1])) {
-        return Some(run[majority / 2]);
+    let agreed = if let Some(run) = runs.find(|run| clocks_agree(run[0], run[majority - 1])) {
+        Some(run[majority / 2])
+    } else {
+        let recorded = samples.iter().map(|sample| sample.recorded).min()?;
+        let distance = |wall: &Time| wall.0.abs_diff(recorded.0);
+        walls.iter().copied().min_by_key(distance)
+    };
+    match planted(Bug::LatestClockWins) {
+        false => agreed,
+        true => walls.last().copied(),
     }
-    let recorded = samples.iter().map(|sample| sample.recorded).min()?;
-    let distance = |wall: &Time| wall.0.abs_diff(recorded.0);
-    walls.into_iter().min_by_key(distance)
 }
 
 #[cfg(test)]

@@ -64,10 +64,9 @@ impl LogClock {
             self.now = date.max(self.now.plus_ms(1));
         }
         self.steady = self.steady.max(leader.steady);
-        self.log_time = if planted(Bug::TimeRunsBackwards) {
-            date
-        } else {
-            date.max(self.log_time.plus_ms(1))
+        self.log_time = match planted(Bug::TimeRunsBackwards) {
+            false => date.max(self.log_time.plus_ms(1)),
+            true => date,
         };
         ApplyContext {
             now: self.now,

@@ -167,8 +167,8 @@ impl LostDisks {
     pub fn blocks_of(&self, extent: &Extent) -> Vec<u8> {
         let is_lost = |block: &ExtentBlock| {
             let disk_id = block.repair_list();
-            let overlooked = disk_id == DiskId::NOWHERE && planted(Bug::MissingBlocksNotRepaired);
-            !overlooked && (self.gone.contains(&disk_id) || self.leaving.contains(&disk_id))
+            (self.gone.contains(&disk_id) || self.leaving.contains(&disk_id))
+                && !(planted(Bug::MissingBlocksNotRepaired) && disk_id == DiskId::NOWHERE)
         };
         let numbered = (0u8..).zip(blocks_of(extent));
         numbered

@@ -24,10 +24,10 @@ pub struct DrivenTransactions(BTreeSet<TransactionId>);
 impl DrivenTransactions {
     /// Returns the pending transactions that need a driver now.
     pub fn find_undriven(&mut self, store: &dyn StoreRead) -> Result<Vec<TransactionId>, Fault> {
-        if planted(Bug::OldTransactionsDropped) {
-            return Ok(Vec::new());
-        }
-        let steps = pending_steps(store, None, DRIVEN_MAX)?;
+        let steps = match planted(Bug::OldTransactionsDropped) {
+            false => pending_steps(store, None, DRIVEN_MAX)?,
+            true => Vec::new(),
+        };
         let found = steps.into_iter().map(|step| step.transaction);
         Ok(found
             .filter_map(|found| self.begin_driving(found))

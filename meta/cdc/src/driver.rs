@@ -132,12 +132,11 @@ impl TransactionDriver {
         clocks: DriverClocks,
         store: &dyn StoreRead,
     ) -> Result<DriverAction, Fault> {
-        let event = match event {
-            DriverEvent::NotAnswered if planted(Bug::UnansweredStepDone) => {
-                DriverEvent::Answered(StepOutcome::Done)
-            }
-            event => event,
-        };
+        let event =
+            match planted(Bug::UnansweredStepDone) && matches!(event, DriverEvent::NotAnswered) {
+                false => event,
+                true => DriverEvent::Answered(StepOutcome::Done),
+            };
         match event {
             DriverEvent::Resumed => {}
             DriverEvent::Answered(outcome) => {

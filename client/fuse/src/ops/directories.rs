@@ -83,8 +83,10 @@ impl FileSystem {
     pub async fn sync_directory(&self, dir: InodeId) -> FsResult<()> {
         self.delegations.drain_directory(dir).await;
         match self.delegations.losses.take_loss(dir) {
-            Some(_) if planted(MountBug::LossUnreported) => Ok(()),
-            Some(errno) => Err(errno),
+            Some(errno) => match planted(MountBug::LossUnreported) {
+                false => Err(errno),
+                true => Ok(()),
+            },
             None if self.delegations.losses.has_further_losses()
                 && self.delegations.may_acquire(dir).await? =>
             {

@@ -80,8 +80,8 @@ impl FileSystem {
         let mut file = node.lock().await?;
         file.core.note_split(None); // the kernel lets no `fsync` in between the parts of a write
         match planted(MountBug::SyncHides) {
-            true => file.core.make_durable(),
             false => file.core.make_visible(),
+            true => file.core.make_durable(),
         }
         let dir = self.mount.last_dir(node.id).unwrap_or(file.place.dir);
         if file.core.has_left_delegation() && file.core.is_nameless() {

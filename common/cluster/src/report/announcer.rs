@@ -77,10 +77,10 @@ impl Announcer {
             }
             (Registration::Needed, AnnounceEvent::Resumed) => AnnounceAction::Register,
             (Registration::Needed, AnnounceEvent::Failed) => {
-                if planted(Bug::RegistrationNotRepeated) {
-                    return AnnounceAction::Pause(Duration::from_secs(86_400));
+                match planted(Bug::RegistrationNotRepeated) {
+                    false => AnnounceAction::Pause(PAUSE),
+                    true => AnnounceAction::Pause(Duration::from_secs(86_400)),
                 }
-                AnnounceAction::Pause(PAUSE)
             }
             (Registration::Needed, AnnounceEvent::Accepted) => {
                 *self = Self {

@@ -305,8 +305,8 @@ impl Group {
         }
         let deadline = Instant::from_std(deadline);
         let quiesce_state = &self.replica.quiesce_state;
-        let unasked = planted(Bug::LeaseIgnored) && self.is_leader();
-        if unasked || self.replica.lease_reader.has_lease() {
+        if self.replica.lease_reader.has_lease() || (planted(Bug::LeaseIgnored) && self.is_leader())
+        {
             quiesce_state.note_leased_read();
             return Ok(());
         }

@@ -145,15 +145,17 @@ impl Group {
         deadline: std::time::Instant,
     ) -> Result<ReadPoint, ReadError> {
         let deadline = Instant::from_std(deadline);
-        let index = if planted(Bug::ReadIndexIgnored) {
-            0
-        } else if self.is_leader() {
-            self.confirm_leadership(deadline.into_std()).await?;
-            0 // it has applied everything that was answered
-        } else {
-            let index = self.replica.indexes.next_index(deadline).await?;
-            self.wait_applied(index, deadline).await?;
-            index
+        let index = match planted(Bug::ReadIndexIgnored) {
+            false if self.is_leader() => {
+                self.confirm_leadership(deadline.into_std()).await?;
+                0 // it has applied everything that was answered
+            }
+            false => {
+                let index = self.replica.indexes.next_index(deadline).await?;
+                self.wait_applied(index, deadline).await?;
+                index
+            }
+            true => 0,
         };
         self.check_readable().map(|()| ReadPoint { index })
     }

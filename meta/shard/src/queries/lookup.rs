@@ -27,11 +27,11 @@ pub(crate) fn find_dentry(read: StateReader<'_>, dir: InodeId, name: &Name) -> O
             false => Err(Refusal::NotFound.into()),
         };
     };
-    let inode = match record.inode() {
-        Some(inode) if planted(Bug::ReaderIgnoresLock) => inode,
-        Some(_) | None => record.visible_inode()?.ok_or(Refusal::NotFound)?,
+    let inode = match planted(Bug::ReaderIgnoresLock) && record.inode().is_some() {
+        false => record.visible_inode()?,
+        true => record.inode(),
     };
-    describe_dentry(read, &record, inode)
+    describe_dentry(read, &record, inode.ok_or(Refusal::NotFound)?)
 }
 
 /// The dentry with the attributes of its inode, if the inode is on this shard.

@@ -301,10 +301,10 @@ impl OpenDirectory {
             Replace::Never => Err(Refusal::Exists.into()),
             Replace::Exchange => Err(Refusal::Unsupported.into()),
             Replace::Files if occupant.is_directory() => Err(Refusal::IsDirectory.into()),
-            Replace::Files if planted(Bug::ReplacedFileNotOwned) => {
-                self.move_to_version(state, name, VersionOwnership::Elsewhere)
-            }
-            Replace::Files => self.move_to_version(state, name, VersionOwnership::Owned),
+            Replace::Files => match planted(Bug::ReplacedFileNotOwned) {
+                false => self.move_to_version(state, name, VersionOwnership::Owned),
+                true => self.move_to_version(state, name, VersionOwnership::Elsewhere),
+            },
         }
     }
 

@@ -324,10 +324,9 @@ impl ShardState<'_> {
         }
         let before = self.read().tree(parent)?;
         let mut tree = before;
-        let adds_before = if planted(Bug::TotalsReportedTwice) {
-            TreeTotals::default()
-        } else {
-            record.totals_for(child)
+        let adds_before = match planted(Bug::TotalsReportedTwice) {
+            false => record.totals_for(child),
+            true => TreeTotals::default(),
         };
         record.version = report.version;
         record.totals = report.totals;

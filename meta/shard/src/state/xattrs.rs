@@ -88,11 +88,10 @@ impl ShardState<'_> {
     }
 
     pub(crate) fn remove_xattrs(&mut self, id: InodeId) -> Result<(), Fault> {
-        if planted(Bug::XattrsOutliveInode) {
-            return Ok(());
-        }
         for Xattr { name, .. } in self.read().xattr_rows(id)? {
-            self.store.delete(keys::XATTRS, &keys::xattr(id, &name));
+            if !planted(Bug::XattrsOutliveInode) {
+                self.store.delete(keys::XATTRS, &keys::xattr(id, &name));
+            }
         }
         Ok(())
     }

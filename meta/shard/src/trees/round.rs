@@ -162,8 +162,11 @@ impl ReportRound {
     fn take_answers(&mut self, sent: &[TreeReport], reply: Option<ShardReply>) {
         let taken = match reply {
             Some(ShardReply::TreesTaken(taken)) => taken,
-            None if planted(Bug::LostReportSettled) => vec![true; sent.len()],
-            Some(_) | None => Vec::new(), // repeated later
+            Some(_) => Vec::new(), // repeated later
+            None => match planted(Bug::LostReportSettled) {
+                false => Vec::new(), // repeated later
+                true => vec![true; sent.len()],
+            },
         };
         for (report, taken) in sent.iter().zip(taken) {
             if !taken {

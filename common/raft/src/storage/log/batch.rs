@@ -49,8 +49,11 @@ pub(crate) enum Durability {
 impl LogChange {
     pub(crate) fn durability(&self) -> Durability {
         match self {
-            Self::Vote(_) if planted(Bug::VoteNotSynced) => Durability::Lazy,
-            Self::Append(_) | Self::Truncate { .. } | Self::Vote(_) => Durability::Synced,
+            Self::Append(_) | Self::Truncate { .. } => Durability::Synced,
+            Self::Vote(_) => match planted(Bug::VoteNotSynced) {
+                false => Durability::Synced,
+                true => Durability::Lazy,
+            },
             Self::Purge { .. } | Self::Fact { .. } => Durability::Lazy,
         }
     }

@@ -339,9 +339,13 @@ impl StateDb {
 
     /// Makes all earlier writes durable; blocks.
     pub(crate) fn flush_blocking(&self) -> Result<(), Fault> {
-        if planted(Bug::PurgedBeforeFlush) {
-            return Ok(());
+        match planted(Bug::PurgedBeforeFlush) {
+            false => self.flush_families(),
+            true => Ok(()),
         }
+    }
+
+    fn flush_families(&self) -> Result<(), Fault> {
         if !planted(Bug::FlushedWithoutPending) {
             self.write_all_pending()?;
         }

@@ -29,8 +29,11 @@ impl Operation for SetXattr {
         }
         state.read().inode(self.inode)?.ok_or(Refusal::NotFound)?;
         let known = state.read().xattr(self.inode, &self.name)?;
-        match (self.mode, &known) {
-            _ if planted(Bug::XattrModeIgnored) => {}
+        let mode = match planted(Bug::XattrModeIgnored) {
+            false => self.mode,
+            true => XattrMode::Set,
+        };
+        match (mode, &known) {
             (XattrMode::Create, Some(_)) => return Err(Refusal::Exists.into()),
             (XattrMode::Replace, None) => return Err(Refusal::NoAttribute.into()),
             (XattrMode::Set, _) | (XattrMode::Create, None) | (XattrMode::Replace, Some(_)) => {}

@@ -44,10 +44,9 @@ impl Operation for GarbageErased {
             state.forget_forwards(last)?;
         }
         for facts in &proved {
-            if planted(Bug::GarbageErasedForgotten) {
-                continue;
+            if !planted(Bug::GarbageErasedForgotten) {
+                state.forget_erased(facts)?;
             }
-            state.forget_erased(facts)?;
         }
         Ok(())
     }

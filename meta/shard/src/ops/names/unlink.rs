@@ -2,7 +2,7 @@
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::UnlinkFile;
-use eggs_proto::{Refusal, Time};
+use eggs_proto::{InodeId, Name, Refusal, Time};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
@@ -15,21 +15,17 @@ impl Operation for UnlinkFile {
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<Time> {
         let mut dir = OpenDirectory::open(state, self.dir)?;
-        let inode = match dir
-            .get(state, &self.name)?
-            .and_then(|dentry| dentry.inode())
-        {
-            Some(inode) if planted(Bug::UnlinkIgnoresLock) => inode,
-            _ => dir.get_unlocked(state, &self.name)?.1,
+        let inode = match planted(Bug::UnlinkIgnoresLock) {
+            false => dir.get_unlocked(state, &self.name)?.1,
+            true => find_ignoring_lock(&dir, state, &self.name)?,
         };
         state.read().check_expected(self.expected, Some(inode))?;
         if inode.is_directory() {
             return Err(Refusal::IsDirectory.into());
         }
-        let ownership = if planted(Bug::UnlinkIgnoresOwnership) {
-            VersionOwnership::Elsewhere
-        } else {
-            VersionOwnership::Owned
+        let ownership = match planted(Bug::UnlinkIgnoresOwnership) {
+            false => VersionOwnership::Owned,
+            true => VersionOwnership::Elsewhere,
         };
         dir.move_to_version(state, &self.name, ownership)?;
         dir.close(state)?;
@@ -37,10 +33,22 @@ impl Operation for UnlinkFile {
     }
 }
 
+/// The lookup of the planted bug.
+fn find_ignoring_lock(
+    dir: &OpenDirectory,
+    state: &ShardState<'_>,
+    name: &Name,
+) -> OpResult<InodeId> {
+    match dir.get(state, name)?.and_then(|dentry| dentry.inode()) {
+        Some(inode) => Ok(inode),
+        None => Ok(dir.get_unlocked(state, name)?.1),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::UnlinkFile;
-    use eggs_proto::{ContentStamp, ExpectedFile, InodeId};
+    use eggs_proto::{ContentStamp, ExpectedFile};
 
     use super::*;
     use crate::testing::{Answer, Bench, ROOT, name};

@@ -33,10 +33,9 @@ impl Operation for ReleaseDentry {
         };
         match self.action {
             ReleaseAction::Keep => {
-                let created = if planted(Bug::RollbackWithWrongCreationTime) {
-                    state.now
-                } else {
-                    dentry.created
+                let created = match planted(Bug::RollbackWithWrongCreationTime) {
+                    false => dentry.created,
+                    true => state.now,
                 };
                 let unlocked = DentryRecord {
                     lock: None,

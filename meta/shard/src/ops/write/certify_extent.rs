@@ -67,25 +67,25 @@ pub(crate) fn verify_blocks(
     if proofs.len() != blocks.len() {
         return Err(ExtentProblem::Sizes.into());
     }
-    let proves_another = |tag: &MacTag| {
-        let proves = |block: &ExtentBlock| {
-            let facts = block_facts(&layout, block);
-            (context.keys)(facts.disk_id)
-                .is_some_and(|key| key.verify(Statement::Written, &facts, tag))
-        };
-        planted(Bug::ProofOfAnotherBlockAccepted) && blocks.iter().any(proves)
-    };
     let check = |(block, proof): (&ExtentBlock, &Option<MacTag>)| {
         let facts = block_facts(&layout, block);
         let verdict = match (proof, (context.keys)(facts.disk_id)) {
             (None, _) => ProofVerdict::Absent,
             (Some(_), None) => ProofVerdict::NoKey,
-            (Some(tag), Some(key))
-                if key.verify(Statement::Written, &facts, tag) || proves_another(tag) =>
-            {
+            (Some(tag), Some(key)) if key.verify(Statement::Written, &facts, tag) => {
                 ProofVerdict::Genuine
             }
-            (Some(_), Some(_)) => ProofVerdict::Forged,
+            (Some(tag), Some(_)) => {
+                let proves = |block: &ExtentBlock| {
+                    let facts = block_facts(&layout, block);
+                    (context.keys)(facts.disk_id)
+                        .is_some_and(|key| key.verify(Statement::Written, &facts, tag))
+                };
+                match planted(Bug::ProofOfAnotherBlockAccepted) && blocks.iter().any(proves) {
+                    false => ProofVerdict::Forged,
+                    true => ProofVerdict::Genuine,
+                }
+            }
         };
         CheckedProof { facts, verdict }
     };
