@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use eggs_client::{Client, ClientError};
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
+use eggs_client::{Client, ClientError, shard_reply};
+use eggs_proto::block::{BlockErased, BlockRefusal, EraseBlock};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::forward::ExtentForward;
 use eggs_proto::registry::GetSettings;
@@ -16,7 +16,7 @@ use eggs_proto::{DiskId, DiskState, FeatureLevel, InodeId, LevelRange, MacTag, N
 
 use crate::forwards;
 use crate::planning::is_shard_of;
-use crate::shard_reader::{ShardReader, unexpected_reply};
+use crate::shard_reader::ShardReader;
 
 /// Timeout of a request. A disk that does not answer gets its turn in the next pass.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -48,8 +48,7 @@ pub trait Cluster: ShardReader {
         shard: ShardId,
         change: C,
     ) -> Result<C::Reply, ClientError> {
-        let reply = self.send_change(shard, change.into()).await?;
-        reply.try_into().map_err(|_| unexpected_reply(shard))
+        shard_reply(shard, self.send_change(shard, change.into()).await?)
     }
 
     /// Asks the coordinator to make a draft an old version in a directory of another shard.
@@ -107,7 +106,11 @@ impl RemoteCluster {
 }
 
 impl ShardReader for RemoteCluster {
-    async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError> {
+    async fn send_query(
+        &self,
+        shard: ShardId,
+        query: ShardQuery,
+    ) -> Result<ShardReply, ClientError> {
         self.client.shard_query(shard, query).await
     }
 
@@ -157,7 +160,7 @@ impl Cluster for RemoteCluster {
         if !self.may_answer(disk_id) {
             return Erasure::DiskDown;
         }
-        let request = BlockRequest::Erase {
+        let request = EraseBlock {
             facts: block.facts,
             write_expiry: block.write_expiry,
             capability,
@@ -167,9 +170,9 @@ impl Cluster for RemoteCluster {
             .block_request(disk_id, request, Bytes::new())
             .await
         {
-            Ok((BlockReply::Erased { proof }, _)) => Erasure::Erased(proof),
+            Ok((BlockErased { proof }, _)) => Erasure::Erased(proof),
             Err(ClientError::Block { refusal, .. }) => classify_refusal(refusal),
-            Ok(_) | Err(_) => Erasure::DiskDown,
+            Err(_) => Erasure::DiskDown,
         }
     }
 }

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use eggs_client::ClientError;
 use eggs_proto::retention::RetentionLocks;
-use eggs_proto::shard::{DirectoryInfo, ShardQuery, ShardReply};
+use eggs_proto::shard::{DescribeDirectory, DirectoryInfo};
 use eggs_proto::{AgePolicy, DEPTH_MAX, InodeId, Policy, PolicySet, Refusal, RetentionPolicy};
 
-use crate::shard_reader::{ShardReader, unexpected_reply};
+use crate::shard_reader::ShardReader;
 
 /// Most directories in the cache. Further ones are fetched each time.
 const KNOWN_MAX: usize = 100_000;
@@ -55,18 +55,14 @@ impl DirectoryCache {
         cluster: &impl ShardReader,
         dir: InodeId,
     ) -> Result<Option<DirectoryInfo>, ClientError> {
-        match cluster
-            .query(dir.shard(), ShardQuery::Directory { dir })
-            .await
-        {
-            Ok(ShardReply::Directory(info)) => {
+        match cluster.query(dir.shard(), DescribeDirectory { dir }).await {
+            Ok(info) => {
                 let mut known = self.known.borrow_mut();
                 if known.len() < KNOWN_MAX {
                     known.insert(dir, Inheritance::of_directory(&info));
                 }
                 Ok(Some(info))
             }
-            Ok(_) => Err(unexpected_reply(dir.shard())),
             Err(ClientError::Refused(Refusal::NotFound)) => Ok(None),
             Err(error) => Err(error),
         }

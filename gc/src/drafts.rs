@@ -6,13 +6,12 @@
 use std::time::{Duration, Instant};
 
 use eggs_client::ClientError;
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::shard::{TransientPage, VisitTransients};
 use eggs_proto::{DRAFT_MS, InodeId, SHARD_COUNT, ShardId, Time};
 use futures::{StreamExt, stream};
 
 use crate::cluster::Cluster;
 use crate::quiet::QuietAnswers;
-use crate::shard_reader::unexpected_reply;
 use crate::stats::PassStats;
 use crate::transients::end_drafts;
 use crate::worker::run_worker;
@@ -122,15 +121,12 @@ impl ShardWatch {
     ) -> Result<Duration, ClientError> {
         let mut after = self.after;
         for _ in 0..PAGES_MAX {
-            let query = ShardQuery::VisitTransients { after, limit: PAGE };
-            let ShardReply::Transients {
+            let query = VisitTransients { after, limit: PAGE };
+            let TransientPage {
                 transients,
                 more,
                 now,
-            } = cluster.query(shard, query).await?
-            else {
-                return Err(unexpected_reply(shard));
-            };
+            } = cluster.query(shard, query).await?;
             self.is_empty = transients.is_empty() && after == self.after;
             let expired = transients.partition_point(|info| info.deadline <= now);
             let (expired, waiting) = transients.split_at(expired);

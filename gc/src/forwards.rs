@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_client::{Client, ClientError};
-use eggs_proto::block::{BlockReply, BlockRequest};
+use eggs_proto::block::{ForwardPage, ReadForwards, StoreForwards};
 use eggs_proto::forward::{ExtentForward, forward_disks};
 use eggs_proto::image::PieceId;
 use eggs_proto::{ClusterMap, DiskId, DiskInfo, DiskState, ShardId, encode};
@@ -46,7 +46,7 @@ pub(crate) async fn store_forwards(
     while stored < COPIES && left.len() > 0 {
         let writes = left.by_ref().take(COPIES - stored).map(|disk_id| {
             let forwards = forwards.to_vec();
-            let request = BlockRequest::StoreForwards { disk_id, forwards };
+            let request = StoreForwards { disk_id, forwards };
             client.block_request(disk_id, request, Bytes::new())
         });
         for written in join_all(writes).await {
@@ -133,7 +133,7 @@ async fn renew_copies(
                 for (disk_id, all) in census.take_missing(&forwards, &best) {
                     for part in all.chunks(REQUEST_FORWARDS_MAX) {
                         let forwards = part.to_vec();
-                        let request = BlockRequest::StoreForwards { disk_id, forwards };
+                        let request = StoreForwards { disk_id, forwards };
                         let stored = client.block_request(disk_id, request, Bytes::new());
                         if let Err(error) = stored.await {
                             outcome = Err(error);
@@ -161,12 +161,9 @@ async fn read_log(
 ) -> Result<(), ClientError> {
     let mut position = Some(0);
     while let Some(from) = position {
-        let request = BlockRequest::ReadForwards { disk_id, from };
-        let (reply, _) = client.block_request(disk_id, request, Bytes::new()).await?;
-        let BlockReply::Forwards { forwards, next } = reply else {
-            let what = format!("disk {disk_id}");
-            return Err(ClientError::Protocol { what });
-        };
+        let request = ReadForwards { disk_id, from };
+        let (ForwardPage { forwards, next }, _) =
+            client.block_request(disk_id, request, Bytes::new()).await?;
         visit(forwards).await;
         position = next;
     }

@@ -5,13 +5,12 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use eggs_client::ClientError;
-use eggs_proto::shard::{ErasedBlock, GarbageBlock, GarbageErased, ShardQuery, ShardReply};
+use eggs_proto::shard::{ErasedBlock, GarbageBlock, GarbageErased, GarbagePage, VisitGarbage};
 use eggs_proto::{DiskId, ShardId};
 use futures::{StreamExt, stream};
 
 use crate::cluster::{Cluster, Erasure};
 use crate::planning::ShardMemory;
-use crate::shard_reader::unexpected_reply;
 use crate::stats::PassStats;
 
 /// Blocks per query, and proofs per change.
@@ -35,18 +34,15 @@ pub(crate) async fn erase_garbage(
     stats: &mut PassStats,
 ) -> Result<(), ClientError> {
     for _ in 0..PAGES_MAX {
-        let query = ShardQuery::VisitGarbage {
+        let query = VisitGarbage {
             after: memory.garbage_after,
             limit: PAGE,
         };
-        let ShardReply::Garbage {
+        let GarbagePage {
             blocks,
             more,
             forwards,
-        } = cluster.query(shard, query).await?
-        else {
-            return Err(unexpected_reply(shard));
-        };
+        } = cluster.query(shard, query).await?;
         let forwarded = forwards.last().map(|(number, _)| *number);
         if forwarded.is_some() {
             let forwards: Vec<_> = forwards.into_iter().map(|(_, forward)| forward).collect();

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use eggs_proto::shard::{ChangeCounts, Usage};
+use eggs_proto::shard::{ChangeCounts, GetUsage, Usage};
 use eggs_proto::{Checksum, SHARD_COUNT, ShardId, encode};
 use futures::{StreamExt, stream};
 
@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::directories::DirectoryCache;
 use crate::planning::{InheritanceVersion, KnownSchedules, PassFacts, ShardMemory};
 use crate::quiet::QuietAnswers;
-use crate::shard_reader::{read_usage, read_usages};
+use crate::shard_reader::read_usages;
 use crate::shard_visit::{PassContext, visit_shard};
 use crate::snapshots::CatalogCache;
 use crate::stats::PassStats;
@@ -61,7 +61,7 @@ pub async fn run_pass(cluster: &impl Cluster, memory: &mut PassMemory) -> PassRe
             .as_ref()
             .is_ok_and(|usage| due.is_some_and(|due| due <= usage.now))
         {
-            answer = read_usage(cluster, shard).await;
+            answer = cluster.query(shard, GetUsage).await;
         }
         match answer {
             Ok(usage) => usages[usize::from(shard.0)] = Some(usage),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 pub(crate) use eggs_client::maintenance::BlockCondition;
 use eggs_client::maintenance::{ReformCause, Repaired};
 use eggs_client::{Client, ClientError, FileInDirectory};
-use eggs_proto::block::{BlockReply, BlockRequest, DamagedBlock};
+use eggs_proto::block::{BlockPositions, DamagedBlock, ListDamagedBlocks, LocateBlocks};
 use eggs_proto::shard::{
     DirectoryCursor, MarkBlocks, QuietShard, ShardChange, ShardQuery, ShardReply,
 };
@@ -144,7 +144,11 @@ impl<'a> RemoteRepairCluster<'a> {
 }
 
 impl ShardReader for RemoteRepairCluster<'_> {
-    async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError> {
+    async fn send_query(
+        &self,
+        shard: ShardId,
+        query: ShardQuery,
+    ) -> Result<ShardReply, ClientError> {
         self.client.shard_query(shard, query).await
     }
 
@@ -241,30 +245,22 @@ impl ScrubCluster for RemoteRepairCluster<'_> {
     }
 
     async fn locate_blocks(&self, disk_id: DiskId, blocks: Vec<BlockId>) -> Vec<u64> {
-        let request = BlockRequest::Locate { disk_id, blocks };
+        let request = LocateBlocks { disk_id, blocks };
         match self
             .client
             .block_request(disk_id, request, Bytes::new())
             .await
         {
-            Ok((BlockReply::Positions { positions }, _)) => positions,
-            Ok(_) | Err(_) => Vec::new(),
+            Ok((BlockPositions { positions }, _)) => positions,
+            Err(_) => Vec::new(),
         }
     }
 
     async fn list_damaged(&self, disk_id: DiskId) -> Result<Vec<DamagedBlock>, ClientError> {
-        let request = BlockRequest::Damaged { disk_id };
-        match self
-            .client
-            .with_timeout(LIST_TIMEOUT)
-            .block_request(disk_id, request, Bytes::new())
-            .await?
-        {
-            (BlockReply::Damaged { blocks }, _) => Ok(blocks),
-            _ => Err(ClientError::Protocol {
-                what: format!("disk {disk_id}"),
-            }),
-        }
+        let request = ListDamagedBlocks { disk_id };
+        let client = self.client.with_timeout(LIST_TIMEOUT);
+        let (damaged, _) = client.block_request(disk_id, request, Bytes::new()).await?;
+        Ok(damaged.blocks)
     }
 }
 

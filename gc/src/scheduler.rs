@@ -14,7 +14,7 @@ use eggs_client::{Client, ClientError};
 use eggs_proto::registry::{
     ListScheduledJobs, ReportScheduledJob, ScheduledJob, ScheduledJobKind, ScheduledJobProgress,
 };
-use eggs_proto::shard::BeginSnapshot;
+use eggs_proto::shard::{BeginSnapshot, GetUsage};
 use eggs_proto::snapshot::{SnapshotOrigin, SnapshotSchedule};
 use eggs_proto::{InodeId, Refusal};
 use futures::StreamExt as _;
@@ -26,7 +26,7 @@ use crate::cluster::{Cluster as _, RemoteCluster};
 use crate::digests::DigestQueue;
 use crate::metrics::GcMetrics;
 use crate::planning::{KnownSchedules, SchedulePlan, ScheduleStep, is_double, scheduled_name};
-use crate::shard_reader::{read_catalog, read_usage};
+use crate::shard_reader::{ShardReader as _, read_catalog};
 
 /// Directories that have their turns at the same time.
 const TURNS_PARALLEL: usize = 4;
@@ -175,7 +175,7 @@ impl SnapshotScheduler<'_> {
         }
         let catalog = read_catalog(self.cluster, tree).await?;
         let schedule = self.cluster.client().snapshot_schedule(tree).await?;
-        let now = read_usage(self.cluster, tree.shard()).await?.now;
+        let now = self.cluster.query(tree.shard(), GetUsage).await?.now;
         Ok(schedule.map(|schedule| SchedulePlan::new(&catalog, schedule, now)))
     }
 

@@ -11,6 +11,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_client::ClientError;
+use eggs_proto::shard::GetUsage;
 use eggs_proto::{
     BlockState, DiskId, Extent, ExtentBlock, ExtentBody, InodeId, InodeKind, LOCATE_BLOCKS_MAX,
     SHARD_COUNT, ShardId,
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::control::{SCRUB_RATE_MIN, WorkControl};
 use crate::repairer::{BlockCondition, ScrubCluster};
 use crate::reported::repair_damaged;
-use crate::shard_reader::{ExtentPages, InodeList, read_usage};
+use crate::shard_reader::{ExtentPages, InodeList};
 use crate::stats::ScrubStats;
 
 /// Files per query.
@@ -75,7 +76,7 @@ pub(crate) async fn bytes_from(repairer: &impl ScrubCluster, position: ScrubPosi
         .skip(position.shard)
         .filter(|shard| repairer.is_mine(*shard))
     {
-        match read_usage(repairer, shard).await {
+        match repairer.query(shard, GetUsage).await {
             Ok(usage) => bytes += usage.physical_bytes,
             Err(_) => break,
         }

@@ -2,10 +2,14 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use eggs_client::ClientError;
-use eggs_proto::shard::{FileOwners, QueueSelection, QuietShard, ShardQuery, ShardReply, Usage};
+use eggs_client::{ClientError, shard_reply};
+use eggs_proto::shard::{
+    ExtentPage, FilesOnDisk, GetCatalog, GetOwners, GetUsage, InodePage, ListExtents, QueryRequest,
+    QueueSelection, QuietShard, ShardQuery, ShardReply, Usage, VisitCatalogs, VisitDirectories,
+    VisitFiles, VisitFlashQueues, VisitVersionDirectories,
+};
 use eggs_proto::snapshot::SnapshotCatalog;
-use eggs_proto::{DiskId, DistinctBlocks, Extent, GroupId, InodeId, Refusal, ShardId};
+use eggs_proto::{DiskId, DistinctBlocks, Extent, InodeId, Refusal, ShardId};
 use futures::{StreamExt as _, stream};
 
 use crate::planning::blocks_of;
@@ -19,29 +23,25 @@ const USAGE_PARALLEL: usize = 16;
 
 /// Answers queries to shards. Tests and the simulation implement it in memory.
 pub trait ShardReader {
-    /// Performs a linearizable read.
-    async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError>;
+    async fn send_query(
+        &self,
+        shard: ShardId,
+        query: ShardQuery,
+    ) -> Result<ShardReply, ClientError>;
+
+    /// Performs a linearizable read, and returns the reply to this kind of query.
+    async fn query<Q: QueryRequest>(
+        &self,
+        shard: ShardId,
+        query: Q,
+    ) -> Result<Q::Reply, ClientError> {
+        shard_reply(shard, self.send_query(shard, query.into()).await?)
+    }
 
     /// The shards that are known to be quiesced.
     async fn quiet_shards(&self) -> Vec<QuietShard> {
         Vec::new()
     }
-}
-
-/// The error for a reply that does not fit the request.
-pub(crate) fn unexpected_reply(shard: ShardId) -> ClientError {
-    ClientError::Protocol {
-        what: GroupId::of_shard(shard).to_string(),
-    }
-}
-
-/// Reads the counters of a shard.
-pub(crate) async fn read_usage(
-    shards: &impl ShardReader,
-    shard: ShardId,
-) -> Result<Usage, ClientError> {
-    let reply = shards.query(shard, ShardQuery::Usage).await?;
-    reply.try_into().map_err(|_| unexpected_reply(shard))
 }
 
 /// Reads the counters of all shards, in any order.
@@ -60,7 +60,7 @@ pub(crate) async fn read_usages(
             None => unknown.push(shard),
         }
     }
-    let read = async |shard| (shard, read_usage(shards, shard).await);
+    let read = async |shard| (shard, shards.query(shard, GetUsage).await);
     let mut reads = stream::iter(unknown)
         .map(read)
         .buffer_unordered(USAGE_PARALLEL);
@@ -78,11 +78,9 @@ pub(crate) async fn read_catalog(
     shards: &impl ShardReader,
     tree: InodeId,
 ) -> Result<SnapshotCatalog, ClientError> {
-    let shard = tree.shard();
-    match shards.query(shard, ShardQuery::Catalog { tree }).await {
-        Ok(reply) => reply.try_into().map_err(|_| unexpected_reply(shard)),
+    match shards.query(tree.shard(), GetCatalog { tree }).await {
         Err(ClientError::Refused(Refusal::NotFound)) => Ok(SnapshotCatalog::default()),
-        Err(error) => Err(error),
+        answer => answer,
     }
 }
 
@@ -96,10 +94,10 @@ pub(crate) async fn locate_byte(
         return Ok((file, offset));
     }
     let shard = file.shard();
-    let reply = shards.query(shard, ShardQuery::Owners { file }).await?;
-    let owners: FileOwners = reply.try_into().map_err(|_| unexpected_reply(shard))?;
+    let owners = shards.query(shard, GetOwners { file }).await?;
     let part = owners.content.iter().rfind(|part| part.start <= offset);
-    let part = part.ok_or_else(|| unexpected_reply(shard))?;
+    let part =
+        part.ok_or_else(|| ClientError::from_shard(shard, "a frozen file without content"))?;
     Ok((part.inode, offset - part.start))
 }
 
@@ -140,30 +138,36 @@ impl InodePages {
         &mut self,
         shards: &impl ShardReader,
     ) -> Result<Vec<InodeId>, ClientError> {
-        let Self { after, limit, .. } = *self;
-        let query = match self.list {
-            InodeList::Files => ShardQuery::VisitFiles { after, limit },
-            InodeList::FilesOn(disk_id) => ShardQuery::FilesOnDisk {
+        let Self {
+            shard,
+            after,
+            limit,
+            ..
+        } = *self;
+        let query: ShardQuery = match self.list {
+            InodeList::Files => VisitFiles { after, limit }.into(),
+            InodeList::FilesOn(disk_id) => FilesOnDisk {
                 disk_id,
                 after,
                 limit,
-            },
-            InodeList::Directories => ShardQuery::VisitDirectories { after, limit },
-            InodeList::FlashQueues(selection) => ShardQuery::VisitFlashQueues {
+            }
+            .into(),
+            InodeList::Directories => VisitDirectories { after, limit }.into(),
+            InodeList::FlashQueues(selection) => VisitFlashQueues {
                 selection,
                 after,
                 limit,
-            },
-            InodeList::Catalogs => ShardQuery::VisitCatalogs { after, limit },
-            InodeList::VersionDirectories { since } => ShardQuery::VisitVersionDirectories {
+            }
+            .into(),
+            InodeList::Catalogs => VisitCatalogs { after, limit }.into(),
+            InodeList::VersionDirectories { since } => VisitVersionDirectories {
                 after,
                 limit,
                 since,
-            },
+            }
+            .into(),
         };
-        let ShardReply::Inodes { inodes, more } = shards.query(self.shard, query).await? else {
-            return Err(unexpected_reply(self.shard));
-        };
+        let InodePage { inodes, more } = shard_reply(shard, shards.query(shard, query).await?)?;
         self.after = inodes.last().copied();
         self.has_more = more && self.after.is_some();
         Ok(inodes)
@@ -261,13 +265,12 @@ async fn read_extents(
     file: InodeId,
     offset: u64,
 ) -> Result<(Vec<Extent>, Option<u64>), ClientError> {
-    let query = ShardQuery::current_extents(file, offset, EXTENTS_PER_QUERY);
+    let query = ListExtents::current(file, offset, EXTENTS_PER_QUERY);
     match shards.query(file.shard(), query).await {
-        Ok(ShardReply::Extents { extents, more, .. }) => {
+        Ok(ExtentPage { extents, more, .. }) => {
             let next = extents.last().map(Extent::end).filter(|_| more);
             Ok((extents, next))
         }
-        Ok(_) => Err(unexpected_reply(file.shard())),
         Err(ClientError::Refused(_)) => Ok((Vec::new(), None)),
         Err(error) => Err(error),
     }

@@ -1,14 +1,13 @@
 //! The visit of one shard during a pass.
 
 use eggs_client::ClientError;
-use eggs_proto::shard::{AdvanceTime, Usage};
+use eggs_proto::shard::{AdvanceTime, GetUsage, Usage};
 use eggs_proto::{ShardId, Time};
 
 use crate::cluster::Cluster;
 use crate::directories::DirectoryCache;
 use crate::garbage::SilentDisks;
 use crate::planning::{ExpiryFacts, InheritanceVersion, ShardMemory};
-use crate::shard_reader::read_usage;
 use crate::snapshots::{CatalogCache, release_snapshots};
 use crate::stats::PassStats;
 use crate::versions::ExpirySearch;
@@ -26,7 +25,7 @@ async fn logged_time(
         return Ok(known.logged);
     }
     cluster.change(shard, AdvanceTime).await?;
-    let advanced = read_usage(cluster, shard).await?;
+    let advanced = cluster.query(shard, GetUsage).await?;
     // The collector's own change is no reason for another visit.
     memory.changed = Some(advanced.changed);
     Ok(advanced.logged)

@@ -10,7 +10,7 @@ use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     BeginSnapshot, CaptureQuery, CaptureReply, EntryTarget, RecordEntries, RecordedEntry,
     ScheduleSnapshots, SetAttributes, ShardChange, ShardQuery, ShardReply, SnapshotUpdate,
-    UpdateSnapshot,
+    UpdateSnapshot, VisitSnapshots,
 };
 use eggs_proto::snapshot::{
     RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotOrigin, SnapshotRange, SnapshotSchedule,
@@ -122,7 +122,10 @@ fn collect(cluster: &TestCluster, memory: &mut PassMemory) -> PassStats {
 }
 
 fn parts_on(cluster: &TestCluster, shard: ShardId) -> Vec<SnapshotRange> {
-    let page = cluster.read(shard, &ShardQuery::VisitSnapshots { after: None });
+    let page = cluster.read(
+        shard,
+        &ShardQuery::VisitSnapshots(VisitSnapshots { after: None }),
+    );
     page.unwrap().try_into().unwrap()
 }
 

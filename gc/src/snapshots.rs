@@ -10,13 +10,13 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_client::ClientError;
-use eggs_proto::shard::{ReleaseSnapshot, ShardQuery, SnapshotUpdate, UpdateSnapshot, Usage};
+use eggs_proto::shard::{ReleaseSnapshot, SnapshotUpdate, UpdateSnapshot, Usage, VisitSnapshots};
 use eggs_proto::snapshot::{SnapshotId, SnapshotRange};
 use eggs_proto::{Refusal, ShardId};
 
 use crate::cluster::Cluster;
 use crate::planning::SnapshotMemory;
-use crate::shard_reader::{InodeList, read_catalog, unexpected_reply};
+use crate::shard_reader::{InodeList, read_catalog};
 use crate::stats::PassStats;
 
 /// Catalogs per query.
@@ -154,9 +154,7 @@ async fn release_parts(
 ) -> Result<(), ClientError> {
     let mut after = None;
     while stats.releases < RELEASES_MAX {
-        let reply = cluster.query(shard, ShardQuery::VisitSnapshots { after });
-        let page: Vec<SnapshotRange> =
-            (reply.await?.try_into()).map_err(|_| unexpected_reply(shard))?;
+        let page = cluster.query(shard, VisitSnapshots { after }).await?;
         for of_tree in page.chunk_by(|a, b| a.first.tree == b.first.tree) {
             let gone = catalogs.select_gone(cluster, of_tree).await;
             let gone = gone.map_err(|error| stats.record_failure(error));

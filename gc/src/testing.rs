@@ -15,10 +15,10 @@ use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::forward::ExtentForward;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AddExtent, CaptureQuery, CaptureReply, CertifyExtent, CreateFile, CreateTransient,
-    GarbageBlock, LastContent, NewDentry, NewExtent, NewTransient, OldVersion, PlacedBlock,
-    Publish, PublishTarget, Replace, SetPolicy, ShardChange, ShardQuery, ShardReply, UndeleteFile,
-    UnlinkFile, Usage,
+    AddExtent, CaptureQuery, CaptureReply, CertifyExtent, CreateFile, CreateTransient, ExtentPage,
+    GarbageBlock, GetUsage, LastContent, ListExtents, ListVersions, LookupName, NewDentry,
+    NewExtent, NewTransient, OldVersion, PlacedBlock, Publish, PublishTarget, Replace, SetPolicy,
+    ShardChange, ShardQuery, ShardReply, UndeleteFile, UnlinkFile, Usage, VersionPage,
 };
 use eggs_proto::{
     Checksum, ClusterMap, Cookie, DiskId, DiskState, Extent, ExtentBlock, ExtentLayout, InodeId,
@@ -212,7 +212,8 @@ impl TestCluster {
     pub fn usage(&self) -> Usage {
         let mut sum = Usage::default();
         for shard in ShardId::all() {
-            let Ok(ShardReply::Usage(usage)) = self.read(shard, &ShardQuery::Usage) else {
+            let Ok(ShardReply::Usage(usage)) = self.read(shard, &ShardQuery::Usage(GetUsage))
+            else {
                 panic!("no counters");
             };
             sum.files += usage.files;
@@ -391,9 +392,9 @@ impl TestCluster {
 impl TestCluster {
     pub fn only_version(&self, dir: InodeId) -> OldVersion {
         let (after, limit) = (None, 10);
-        let query = ShardQuery::Versions { dir, after, limit };
-        match self.read(dir.shard(), &query) {
-            Ok(ShardReply::Versions { mut versions, .. }) => {
+        let query = ListVersions { dir, after, limit };
+        match self.read(dir.shard(), &query.into()) {
+            Ok(ShardReply::Versions(VersionPage { mut versions, .. })) => {
                 versions.retain(|version| version.owned);
                 assert_eq!(versions.len(), 1);
                 versions.remove(0)
@@ -415,7 +416,7 @@ impl TestCluster {
 
     pub fn lookup(&self, dir: InodeId, text: &str) -> Option<InodeId> {
         let name = name(text);
-        match self.read(dir.shard(), &ShardQuery::Lookup { dir, name }) {
+        match self.read(dir.shard(), &ShardQuery::Lookup(LookupName { dir, name })) {
             Ok(ShardReply::Dentry(dentry)) => Some(dentry.inode),
             Ok(other) => panic!("{other:?}"),
             Err(_) => None,
@@ -513,9 +514,9 @@ impl TestCluster {
     }
 
     pub fn blocks(&self, file: InodeId) -> Vec<ExtentBlock> {
-        let query = ShardQuery::current_extents(file, 0, 10);
-        match self.read(file.shard(), &query) {
-            Ok(ShardReply::Extents { extents, .. }) => {
+        let query = ListExtents::current(file, 0, 10);
+        match self.read(file.shard(), &query.into()) {
+            Ok(ShardReply::Extents(ExtentPage { extents, .. })) => {
                 crate::planning::blocks_of(&extents[0]).to_vec()
             }
             other => panic!("{other:?}"),
@@ -614,7 +615,11 @@ impl ScrubCluster for TestCluster {
 }
 
 impl ShardReader for TestCluster {
-    async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError> {
+    async fn send_query(
+        &self,
+        shard: ShardId,
+        query: ShardQuery,
+    ) -> Result<ShardReply, ClientError> {
         self.be_interrupted();
         self.queries.set(self.queries.get() + 1);
         if self.lost.borrow().contains(&shard) {
@@ -622,9 +627,9 @@ impl ShardReader for TestCluster {
             return Err(ClientError::Deadline { what });
         }
         let reply = self.read(shard, &query)?;
-        if let ShardReply::Versions { versions, .. } = &reply {
+        if let ShardReply::Versions(VersionPage { versions, .. }) = &reply {
             self.rows.update(|rows| rows + versions.len() as u64);
-        } else if let ShardReply::Extents { extents, .. } = &reply {
+        } else if let ShardReply::Extents(ExtentPage { extents, .. }) = &reply {
             self.rows.update(|rows| rows + extents.len() as u64);
         } else if let ShardReply::FlashQueue(page) = &reply {
             self.rows.update(|rows| rows + page.files.len() as u64);

@@ -2,13 +2,12 @@
 
 use eggs_client::ClientError;
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{DestroyTransient, ShardQuery, ShardReply, TransientInfo};
+use eggs_proto::shard::{DestroyTransient, TransientInfo, TransientPage, VisitTransients};
 use eggs_proto::{InodeId, Refusal, ShardId};
 use futures::{StreamExt, stream};
 
 use crate::cluster::Cluster;
 use crate::planning::ShardMemory;
-use crate::shard_reader::unexpected_reply;
 use crate::stats::PassStats;
 
 /// Files per query.
@@ -27,16 +26,13 @@ pub(crate) async fn destroy_expired(
 ) -> Result<(), ClientError> {
     let mut after = None;
     for _ in 0..PAGES_MAX {
-        let query = ShardQuery::VisitTransients { after, limit: PAGE };
+        let query = VisitTransients { after, limit: PAGE };
         let reply = cluster.query(shard, query).await?;
-        let ShardReply::Transients {
+        let TransientPage {
             transients,
             more,
             now,
-        } = reply
-        else {
-            return Err(unexpected_reply(shard));
-        };
+        } = reply;
         let expired = transients.partition_point(|info| info.deadline <= now);
         after = transients.last().map(|info| (info.deadline, info.file));
         let (due, failures) = (&transients[..expired], stats.failures);

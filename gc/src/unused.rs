@@ -7,15 +7,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::shard_reader::ShardReader as _;
 use eggs_client::{Client, ClientError, OptionalResult as _, SurveyObserver, UnusedEntry};
 use eggs_proto::last_use::{TrackedTree, UseGrain};
+use eggs_proto::shard::GetUsage;
 use eggs_proto::{Epoch, FileTime, InodeId};
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::cluster::{Cluster as _, RemoteCluster};
 use crate::metrics::GcMetrics;
-use crate::shard_reader::read_usage;
 use crate::worker::run_worker;
 
 /// The time between two looks at the cluster map, whose epoch grows with each change of a policy.
@@ -110,7 +111,7 @@ async fn walk_tree(
         Some(info) if info.removed => return Ok(()), // an undelete may follow
         Some(_) => {}
         // An empty shard may wait for its restore.
-        None if read_usage(cluster, dir.shard()).await?.changed == FileTime(0) => return Ok(()),
+        None if cluster.query(dir.shard(), GetUsage).await?.changed == FileTime(0) => return Ok(()),
         None => return client.set_use_policy(dir, None).await,
     }
     let top = match tree.policy.expiry {

@@ -1,10 +1,12 @@
 //! Reads the old versions of a directory page by page: by name, or in the order of a queue.
 
 use eggs_client::ClientError;
-use eggs_proto::shard::{OldVersion, ShardQuery, ShardReply, VersionKey, VersionQueue};
+use eggs_proto::shard::{
+    ListQueuedVersions, ListVersions, OldVersion, VersionKey, VersionPage, VersionQueue,
+};
 use eggs_proto::{InodeId, Name, Time};
 
-use crate::shard_reader::{ShardReader, unexpected_reply};
+use crate::shard_reader::ShardReader;
 
 /// Old versions per query.
 const PAGE: u32 = 1024;
@@ -60,23 +62,24 @@ impl VersionPages {
         shards: &impl ShardReader,
     ) -> Result<Vec<OldVersion>, ClientError> {
         let (dir, after, limit) = (self.dir, self.after.take(), self.limit);
-        let query = match self.order {
-            VersionOrder::Names(_) => ShardQuery::Versions { dir, after, limit },
-            VersionOrder::Queue(queue, from) => ShardQuery::QueuedVersions {
-                dir,
-                queue,
-                from,
-                after,
-                limit,
-            },
-        };
-        let reply = shards.query(dir.shard(), query).await?;
-        let ShardReply::Versions {
+        let VersionPage {
             mut versions,
             mut more,
-        } = reply
-        else {
-            return Err(unexpected_reply(dir.shard()));
+        } = match self.order {
+            VersionOrder::Names(_) => {
+                let query = ListVersions { dir, after, limit };
+                shards.query(dir.shard(), query).await?
+            }
+            VersionOrder::Queue(queue, from) => {
+                let query = ListQueuedVersions {
+                    dir,
+                    queue,
+                    from,
+                    after,
+                    limit,
+                };
+                shards.query(dir.shard(), query).await?
+            }
         };
         match (&mut self.order, versions.last()) {
             (_, None) => more = false,

@@ -11,7 +11,7 @@ use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
 use eggs_block_store::{BlockPages, Disk, PinnedPages};
-use eggs_proto::block::{BlockRange, BlockRefusal, BlockReply};
+use eggs_proto::block::{BlockRange, BlockRefusal, BlockReply, PageChecksums};
 use eggs_proto::{BlockId, Checksum, DATA_BLOCKS_MAX, DiskId, PAGE_BYTES, PAYLOAD_BYTES_MAX};
 use eggs_rpc::{Bulk, PayloadSource, Peer};
 use tokio::time::{Instant, timeout_at};
@@ -163,7 +163,7 @@ fn read_cached(
 fn pages_response(read: BlockPages, reservation: MemoryReservation) -> BlockResponse {
     let BlockPages { bytes, checksums } = read;
     let payload = with_reservation(bytes, reservation).into();
-    (BlockReply::Pages { checksums }, payload)
+    (BlockReply::Pages(PageChecksums { checksums }), payload)
 }
 
 /// Pages in pipes, with their memory reservation.
@@ -193,5 +193,5 @@ fn piped_response(mut pages: PinnedPages, reservation: MemoryReservation) -> Blo
         _reservation: reservation,
     };
     let payload = Bulk::Source(Box::new(pinned));
-    (BlockReply::Pages { checksums }, payload)
+    (BlockReply::Pages(PageChecksums { checksums }), payload)
 }

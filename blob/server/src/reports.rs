@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use eggs_block_store::{Disk, StoreError};
-use eggs_proto::block::{BlockRefusal, BlockReply, DamagedBlock};
+use eggs_proto::block::{BlockRefusal, BlockReply, DamagedBlock, DamagedBlocks};
 use eggs_proto::{BlockId, LIST_ENTRIES_MAX};
 
 use crate::damage_reports::{BlockOwner, CheckResult, ReportDecision};
@@ -92,7 +92,7 @@ pub(crate) fn list_damaged(disks: &ServedDisks, turn: &AtomicUsize) -> BlockRepl
             offset,
         })
     });
-    BlockReply::Damaged {
+    BlockReply::Damaged(DamagedBlocks {
         blocks: blocks.take(LIST_ENTRIES_MAX as usize).collect(),
-    }
+    })
 }

@@ -8,7 +8,12 @@ use eggs_authorize::AuditLog;
 use eggs_authorize::access::needs;
 use eggs_block_store::{BlockList, Disk, EraseOrder, PipePool, WriteOrder};
 use eggs_cluster::ExpiringMap;
-use eggs_proto::block::{BlockRange, BlockRefusal, BlockReply, BlockRequest, BlockResult};
+use eggs_proto::block::{
+    BlockChecked, BlockErased, BlockPage, BlockRange, BlockRefusal, BlockReply, BlockRequest,
+    BlockResult, BlockWritten, BlocksWritten, CheckBlock, DescribeBlocks, EraseBlock, ListBlocks,
+    ListDamagedBlocks, LocateBlocks, ReadBlock, ReadBlocks, ReadForwards, ReportBlock,
+    StoreForwards, WriteBlocks,
+};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{
@@ -128,10 +133,7 @@ impl BlockServer {
             return (kind, Err(BlockRefusal::Denied(identity.name.clone())));
         }
         if !request.payload.is_empty()
-            && !matches!(
-                message,
-                BlockRequest::Write { .. } | BlockRequest::WriteMany { .. }
-            )
+            && !matches!(message, BlockRequest::Write(_) | BlockRequest::WriteMany(_))
         {
             return (kind, Err(BlockRefusal::Malformed));
         }
@@ -153,11 +155,11 @@ impl BlockServer {
             PeerRole::Client => Err(BlockRefusal::Forbidden),
         };
         let reply = match message {
-            BlockRequest::Write {
+            BlockRequest::Write(WriteOrder {
                 facts,
                 expiry,
                 capability,
-            } => {
+            }) => {
                 let order = WriteOrder {
                     facts,
                     expiry,
@@ -165,23 +167,23 @@ impl BlockServer {
                 };
                 let written = self.write_blocks(peer, vec![order], payload, deadline);
                 let proof = written.await?.swap_remove(0)?;
-                BlockReply::Written { proof }
+                BlockReply::Written(BlockWritten { proof })
             }
-            BlockRequest::WriteMany { orders } => {
+            BlockRequest::WriteMany(WriteBlocks { orders }) => {
                 let proofs = self.write_blocks(peer, orders, payload, deadline).await?;
                 proofs
                     .iter()
                     .flat_map(|it| it.as_ref().err())
                     .for_each(|it| self.count_refusal(peer, it));
-                BlockReply::WrittenMany { proofs }
+                BlockReply::WrittenMany(BlocksWritten { proofs })
             }
-            BlockRequest::Read {
+            BlockRequest::Read(ReadBlock {
                 disk_id,
                 block,
                 page,
                 pages,
                 checksum,
-            } => {
+            }) => {
                 let ranges = vec![BlockRange {
                     block,
                     page,
@@ -190,14 +192,14 @@ impl BlockServer {
                 }];
                 return self.read_blocks(peer, disk_id, ranges, deadline).await;
             }
-            BlockRequest::ReadMany { disk_id, ranges } => {
+            BlockRequest::ReadMany(ReadBlocks { disk_id, ranges }) => {
                 return self.read_blocks(peer, disk_id, ranges, deadline).await;
             }
-            BlockRequest::Erase {
+            BlockRequest::Erase(EraseBlock {
                 facts,
                 write_expiry,
                 capability,
-            } => {
+            }) => {
                 let order = EraseOrder {
                     facts,
                     write_expiry,
@@ -208,54 +210,54 @@ impl BlockServer {
                 let job = move |disk: &Disk| {
                     let proof = disk.erase(&order)?;
                     damage.forget_block(facts.block);
-                    Ok(BlockReply::Erased { proof })
+                    Ok(BlockReply::Erased(BlockErased { proof }))
                 };
                 served.run_job(WorkKind::Write, deadline, job).await?
             }
-            BlockRequest::Check { disk_id, block } => {
+            BlockRequest::Check(CheckBlock { disk_id, block }) => {
                 let job = move |disk: &Disk| disk.check_block(block);
                 let found = disk(disk_id)?.run_job(Scrub, deadline, job).await?;
                 let (checksum, size) = (found.checksum, found.size);
-                BlockReply::Checked { checksum, size }
+                BlockReply::Checked(BlockChecked { checksum, size })
             }
-            BlockRequest::List {
+            BlockRequest::List(ListBlocks {
                 disk_id,
                 after,
                 limit,
-            } => {
+            }) => {
                 let served = disk_for_server(disk_id)?;
                 let job = move |disk: &Disk| disk.list_blocks(after, limit);
                 let BlockList { blocks, more } = served.run_job(Background, deadline, job).await?;
-                BlockReply::Blocks { blocks, more }
+                BlockReply::Blocks(BlockPage { blocks, more })
             }
-            BlockRequest::Describe { disk_id, blocks } => {
+            BlockRequest::Describe(DescribeBlocks { disk_id, blocks }) => {
                 let served = disk_for_server(disk_id)?;
                 let job = move |disk: &Disk| search::describe_blocks(disk, &blocks);
                 served.run_job(Background, deadline, job).await?
             }
-            BlockRequest::StoreForwards { disk_id, forwards } => {
+            BlockRequest::StoreForwards(StoreForwards { disk_id, forwards }) => {
                 let served = disk_for_server(disk_id)?;
                 let job = move |disk: &Disk| disk.store_forwards(&forwards);
                 served.run_job(Background, deadline, job).await?;
                 BlockReply::Noted
             }
-            BlockRequest::ReadForwards { disk_id, from } => {
+            BlockRequest::ReadForwards(ReadForwards { disk_id, from }) => {
                 let served = disk_for_server(disk_id)?;
                 let job = move |disk: &Disk| search::read_forwards(disk, from);
                 served.run_job(Background, deadline, job).await?
             }
-            BlockRequest::Locate { disk_id, blocks } => {
+            BlockRequest::Locate(LocateBlocks { disk_id, blocks }) => {
                 let served = disk_for_server(disk_id)?;
                 let job = move |disk: &Disk| search::locate_blocks(disk, &blocks);
                 served.run_job(Scrub, deadline, job).await?
             }
-            BlockRequest::Report {
+            BlockRequest::Report(ReportBlock {
                 disk_id,
                 block,
                 file,
                 offset,
-            } => reports::receive_report(disk(disk_id)?, &self.metrics, block, (file, offset))?,
-            BlockRequest::Damaged { disk_id } => {
+            }) => reports::receive_report(disk(disk_id)?, &self.metrics, block, (file, offset))?,
+            BlockRequest::Damaged(ListDamagedBlocks { disk_id }) => {
                 disk_for_server(disk_id)?;
                 reports::list_damaged(&self.disks, &self.turn)
             }
@@ -382,16 +384,16 @@ impl Handler for BlockServer {
 
 const fn request_label(message: &BlockRequest) -> &'static str {
     match message {
-        BlockRequest::Write { .. } | BlockRequest::WriteMany { .. } => "write",
-        BlockRequest::Read { .. } | BlockRequest::ReadMany { .. } => "read",
-        BlockRequest::Erase { .. } => "erase",
-        BlockRequest::Check { .. } => "check",
-        BlockRequest::List { .. } => "list",
-        BlockRequest::Locate { .. } => "locate",
-        BlockRequest::Describe { .. } => "describe",
-        BlockRequest::StoreForwards { .. } | BlockRequest::ReadForwards { .. } => "forwards",
-        BlockRequest::Report { .. } => "report",
-        BlockRequest::Damaged { .. } => "damaged",
+        BlockRequest::Write(_) | BlockRequest::WriteMany(_) => "write",
+        BlockRequest::Read(_) | BlockRequest::ReadMany(_) => "read",
+        BlockRequest::Erase(_) => "erase",
+        BlockRequest::Check(_) => "check",
+        BlockRequest::List(_) => "list",
+        BlockRequest::Locate(_) => "locate",
+        BlockRequest::Describe(_) => "describe",
+        BlockRequest::StoreForwards(_) | BlockRequest::ReadForwards(_) => "forwards",
+        BlockRequest::Report(_) => "report",
+        BlockRequest::Damaged(_) => "damaged",
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use eggs_proto::block::BlockRequest;
+use eggs_proto::block::{BlockRequest, ReadBlock};
 use eggs_proto::{ExtentBlock, ExtentBody, InodeId, PAGE_BYTES};
 use futures::future::try_join_all;
 
@@ -63,7 +63,7 @@ impl DataPlan<'_> {
 
     async fn read_block(&self, block: &ExtentBlock, pages: u32) -> Result<()> {
         for page in (0..pages).step_by(PAGES as usize) {
-            let request = BlockRequest::Read {
+            let request = ReadBlock {
                 disk_id: block.disk_id,
                 block: block.block,
                 page,

@@ -1,6 +1,6 @@
 //! Requests to a disk, with their capabilities.
 
-use eggs_proto::block::{BlockRequest, BlockResult};
+use eggs_proto::block::{BlockRequest, BlockResult, EraseBlock, WriteBlocks, WriteOrder};
 use eggs_proto::{BlockFacts, DiskKey, MacTag, Statement};
 
 use crate::messages::read;
@@ -9,32 +9,32 @@ use crate::messages::read;
 pub fn block(bytes: &[u8]) {
     read::<BlockResult>(bytes);
     match read::<BlockRequest>(bytes) {
-        Some(BlockRequest::Write {
+        Some(BlockRequest::Write(WriteOrder {
             facts,
             expiry,
             capability,
-        }) => unsigned(&facts, Statement::MayWrite(expiry), capability),
-        Some(BlockRequest::WriteMany { orders }) => {
+        })) => unsigned(&facts, Statement::MayWrite(expiry), capability),
+        Some(BlockRequest::WriteMany(WriteBlocks { orders })) => {
             for it in orders {
                 unsigned(&it.facts, Statement::MayWrite(it.expiry), it.capability);
             }
         }
-        Some(BlockRequest::Erase {
+        Some(BlockRequest::Erase(EraseBlock {
             facts,
             write_expiry,
             capability,
-        }) => unsigned(&facts, Statement::MayErase(write_expiry), capability),
+        })) => unsigned(&facts, Statement::MayErase(write_expiry), capability),
         Some(
-            BlockRequest::Read { .. }
-            | BlockRequest::ReadMany { .. }
-            | BlockRequest::Check { .. }
-            | BlockRequest::List { .. }
-            | BlockRequest::Locate { .. }
-            | BlockRequest::Describe { .. }
-            | BlockRequest::StoreForwards { .. }
-            | BlockRequest::ReadForwards { .. }
-            | BlockRequest::Report { .. }
-            | BlockRequest::Damaged { .. },
+            BlockRequest::Read(_)
+            | BlockRequest::ReadMany(_)
+            | BlockRequest::Check(_)
+            | BlockRequest::List(_)
+            | BlockRequest::Locate(_)
+            | BlockRequest::Describe(_)
+            | BlockRequest::StoreForwards(_)
+            | BlockRequest::ReadForwards(_)
+            | BlockRequest::Report(_)
+            | BlockRequest::Damaged(_),
         )
         | None => {}
     }

@@ -9,12 +9,14 @@ use eggs_proto::registry::{
 };
 use eggs_proto::shard::{
     AbortTransient, AddHole, AddInline, CertifyExtent, CommitContent, ContentChange, CreateFile,
-    CreateTransient, CreateWithExtent, DestroyTransient, DraftEnding, DraftTerms, EndDraft,
-    KeepAlive, KeepOld, LastContent, LockDentry, LockKind, LockPurpose, LockRange, LockSpace,
-    NewContent, NewDentry, NewExtent, NewTransient, Publish, PublishTarget, QueryRoute,
-    ReleaseAction, ReleaseDentry, RenameDentry, RenewDraft, Replace, SaveDraft, SetLocks,
-    SetPolicy, ShardChange as C, ShardQuery as Q, ShardReply, ShardRequest, StartedFile,
-    UnlinkFile,
+    CreateTransient, CreateWithExtent, DescribeDirectory, DestroyTransient, DraftEnding,
+    DraftTerms, EndDraft, GetUsage, KeepAlive, KeepOld, LastContent, ListDirectory, ListExtents,
+    ListVersions, LockDentry, LockKind, LockPurpose, LockRange, LockSpace, LookupName, NewContent,
+    NewDentry, NewExtent, NewTransient, Publish, PublishTarget, QueryRoute, ReleaseAction,
+    ReleaseDentry, RenameDentry, RenewDraft, Replace, SaveDraft, SetLocks, SetPolicy,
+    ShardChange as C, ShardQuery as Q, ShardReply, ShardRequest, StartedFile, StatInode,
+    UnlinkFile, VisitDirectories, VisitFiles, VisitGarbage, VisitTransients,
+    VisitVersionDirectories, WalkPath,
 };
 use eggs_proto::{
     Checksum, ContentStamp, Direction, DiskId, DiskKey, DiskState, ExtentLayout, FailureDomainId,
@@ -296,29 +298,29 @@ fn ask_queries() -> Vec<u8> {
     let file = create_file(&mut session, "a").expect("a file can be made");
     let (after, limit) = (None, 10);
     let queries = [
-        Q::Lookup {
+        Q::Lookup(LookupName {
             dir: ROOT,
             name: name("a"),
-        },
-        Q::Stat { inode: file },
-        Q::List {
+        }),
+        Q::Stat(StatInode { inode: file }),
+        Q::List(ListDirectory {
             dir: ROOT,
             after: None,
             limit,
-        },
-        Q::Extents {
+        }),
+        Q::Extents(ListExtents {
             file,
             offset: 0,
             limit,
             cookie: None,
             version: Some(file),
-        },
-        Q::Directory { dir: ROOT },
-        Q::Versions {
+        }),
+        Q::Directory(DescribeDirectory { dir: ROOT }),
+        Q::Versions(ListVersions {
             dir: ROOT,
             after: None,
             limit,
-        },
+        }),
         Q::ListSorted(eggs_proto::shard::SortedListing {
             dir: ROOT,
             prefix: b"a".to_vec(),
@@ -327,20 +329,20 @@ fn ask_queries() -> Vec<u8> {
             xattr: eggs_proto::XattrName::new("user.a").expect("the name is valid"),
             limit,
         }),
-        Q::VisitTransients { after: None, limit },
-        Q::VisitDirectories { after, limit },
-        Q::VisitVersionDirectories {
+        Q::VisitTransients(VisitTransients { after: None, limit }),
+        Q::VisitDirectories(VisitDirectories { after, limit }),
+        Q::VisitVersionDirectories(VisitVersionDirectories {
             after,
             limit,
             since: Some(3),
-        },
-        Q::VisitFiles { after, limit },
-        Q::VisitGarbage { after: None, limit },
-        Q::Usage,
-        Q::Walk {
+        }),
+        Q::VisitFiles(VisitFiles { after, limit }),
+        Q::VisitGarbage(VisitGarbage { after: None, limit }),
+        Q::Usage(GetUsage),
+        Q::Walk(WalkPath {
             dir: ROOT,
             names: vec![name("a"), name("b")],
-        },
+        }),
     ];
     for query in queries {
         let asked = session.ask(

@@ -9,9 +9,9 @@ use eggs_client::snapshot::{
 use eggs_machine::MemoryStore;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    BeginSnapshot, CaptureQuery, CaptureReply, CollectVersion, DestroyTransient, LeaseRequest,
-    OldVersion, SetPolicy, ShardChange, ShardQuery, ShardReply, ShardRequest, SnapshotUpdate,
-    UpdateSnapshot, Urgency,
+    BeginSnapshot, CaptureQuery, CaptureReply, CollectVersion, DestroyTransient, GarbagePage,
+    LeaseRequest, OldVersion, SetPolicy, ShardChange, ShardQuery, ShardReply, ShardRequest,
+    SnapshotUpdate, UpdateSnapshot, Urgency, VisitGarbage,
 };
 use eggs_proto::{
     CLOCK_SKEW_MS_MAX, CallError, CallResult, ExtentPolicy, ExtentRow, OPEN_NOTICE_MS, Policy,
@@ -283,8 +283,8 @@ impl SimCluster {
             }
         }
         let (mut shard, after, limit) = (self.shard.lock(), None, 1000);
-        if let Some(ShardReply::Garbage { blocks, .. }) =
-            shard.inspect(&ShardQuery::VisitGarbage { after, limit })
+        if let Some(ShardReply::Garbage(GarbagePage { blocks, .. })) =
+            shard.inspect(&ShardQuery::VisitGarbage(VisitGarbage { after, limit }))
         {
             for garbage in blocks
                 .iter()

@@ -7,7 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult, WriteOrder};
+use eggs_proto::block::{
+    BlockRefusal, BlockReply, BlockRequest, BlockResult, BlockWritten, BlocksWritten,
+    PageChecksums, ReadBlock, WriteBlocks, WriteOrder,
+};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::damage::{DataEvent, RefusedWrite};
 use eggs_proto::registry::{RegistryCall, RegistryReply};
@@ -118,30 +121,30 @@ impl HostLink {
     fn ask_disk(&self, sent: Request, payload: &mut Bytes) -> BlockResult {
         let blocks = &mut self.cluster.shard.lock().blocks;
         match decode(&sent.body).expect("the client has encoded it") {
-            BlockRequest::Write { facts, .. } => {
+            BlockRequest::Write(WriteOrder { facts, .. }) => {
                 blocks.insert(facts.block, sent.payload);
                 let proof = DISK_KEY.sign(Statement::Written, &facts);
-                Ok(BlockReply::Written { proof })
+                Ok(BlockReply::Written(BlockWritten { proof }))
             }
-            BlockRequest::WriteMany { orders } => {
+            BlockRequest::WriteMany(WriteBlocks { orders }) => {
                 let mut rest = sent.payload;
                 let write = |WriteOrder { facts, .. }| {
                     blocks.insert(facts.block, rest.split_to(facts.size as usize));
                     Ok(DISK_KEY.sign(Statement::Written, &facts))
                 };
                 let proofs = orders.into_iter().map(write).collect();
-                Ok(BlockReply::WrittenMany { proofs })
+                Ok(BlockReply::WrittenMany(BlocksWritten { proofs }))
             }
-            BlockRequest::Read {
+            BlockRequest::Read(ReadBlock {
                 block, page, pages, ..
-            } => {
+            }) => {
                 let range = page as usize * PAGE_BYTES..(page + pages) as usize * PAGE_BYTES;
                 *payload = blocks
                     .get(&block)
                     .ok_or(BlockRefusal::NotFound)?
                     .slice(range);
                 let checksums = Checksum::of_pages(block, page, payload).collect();
-                Ok(BlockReply::Pages { checksums })
+                Ok(BlockReply::Pages(PageChecksums { checksums }))
             }
             _report => Ok(BlockReply::Noted),
         }

@@ -8,7 +8,11 @@ use eggs_fixture::{ShardAnswer, commit_command, describe_disk};
 use eggs_machine::{Command, CommandHeader, MemoryStore};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{Dentry, OldVersion, ShardChange, ShardQuery, ShardReply, TransientInfo};
+use eggs_proto::shard::{
+    Dentry, ExtentPage, GetTreeTotals, ListExtents, ListVersions, LookupName, OldVersion,
+    ShardChange, ShardQuery, ShardReply, TransientInfo, TransientPage, VersionPage,
+    VisitTransients,
+};
 use eggs_proto::{
     BlockId, ClusterMap, DiskId, DiskInfo, DiskKey, Epoch, ExtentBody, GroupInfo, InodeId,
     LevelRange, Name, NodeId, NodeInfo, ProcessRole, QuotaRule, QuotaUse, Refusal, RequestId,
@@ -104,7 +108,7 @@ impl SimShard {
 
     pub fn quotas(&self) -> Vec<QuotaUse> {
         let totals = || {
-            self.inspect(&ShardQuery::Tree { dir: DIR })
+            self.inspect(&ShardQuery::Tree(GetTreeTotals { dir: DIR }))
                 .expect("the root exists")
         };
         let quotas = self.map.quotas.iter();
@@ -131,15 +135,15 @@ impl SimShard {
     pub fn named(&self, name: &str) -> Option<InodeId> {
         let EntryName { dir, name } = place(name);
         Some(
-            self.inspect::<Dentry>(&ShardQuery::Lookup { dir, name })?
+            self.inspect::<Dentry>(&ShardQuery::Lookup(LookupName { dir, name }))?
                 .inode,
         )
     }
 
     /// The current bytes of a file or draft.
     pub fn bytes(&self, file: InodeId) -> Vec<u8> {
-        let all = ShardQuery::current_extents(file, 0, 1000);
-        let Some(ShardReply::Extents { extents, more, .. }) = self.inspect(&all) else {
+        let all = ShardQuery::from(ListExtents::current(file, 0, 1000));
+        let Some(ShardReply::Extents(ExtentPage { extents, more, .. })) = self.inspect(&all) else {
             return Vec::new();
         };
         assert!(!more, "one reply has all extents");
@@ -158,8 +162,11 @@ impl SimShard {
 
     pub fn transients(&self) -> Vec<TransientInfo> {
         let (after, limit) = (None, 1000);
-        match self.inspect(&ShardQuery::VisitTransients { after, limit }) {
-            Some(ShardReply::Transients { transients, .. }) => transients,
+        match self.inspect(&ShardQuery::VisitTransients(VisitTransients {
+            after,
+            limit,
+        })) {
+            Some(ShardReply::Transients(TransientPage { transients, .. })) => transients,
             other => panic!("{other:?}"),
         }
     }
@@ -172,8 +179,8 @@ impl SimShard {
 
     pub fn old_versions(&self) -> Vec<OldVersion> {
         let (dir, after, limit) = (DIR, None, 1000);
-        match self.inspect(&ShardQuery::Versions { dir, after, limit }) {
-            Some(ShardReply::Versions { versions, .. }) => versions,
+        match self.inspect(&ShardQuery::Versions(ListVersions { dir, after, limit })) {
+            Some(ShardReply::Versions(VersionPage { versions, .. })) => versions,
             other => panic!("{other:?}"),
         }
     }

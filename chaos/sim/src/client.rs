@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 use eggs_cluster::{NextAttempt, ReplicaOrder, RetryPause, after_call_error};
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
+use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockWritten, WriteOrder};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::{RegistryCall, RegistryReply, SetDiskState, TypedRequest as _};
@@ -322,13 +322,13 @@ impl Client {
     }
 
     pub async fn write_block(&self, block: &PlacedBlock) -> Outcome<MacTag> {
-        let request = BlockRequest::Write {
+        let request = BlockRequest::Write(WriteOrder {
             facts: block.facts,
             expiry: block.expiry,
             capability: block.capability,
-        };
+        });
         match self.block(block.facts.disk_id, request).await? {
-            BlockReply::Written { proof } => Ok(proof),
+            BlockReply::Written(BlockWritten { proof }) => Ok(proof),
             _ => Err(Failure::TooLate),
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use eggs_cluster::{CLOCK_SURVEY_PERIOD, agreed_date};
 use eggs_machine::ClockReading;
-use eggs_proto::block::BlockRequest;
+use eggs_proto::block::{BlockRequest, WriteOrder};
 use eggs_proto::clock::ClockSample;
 use eggs_proto::{CLOCK_SKEW_MS_MAX, GroupId, NodeId, ProcessRole, Time};
 
@@ -111,7 +111,7 @@ impl World {
             return Time(0);
         };
         let (kept, clocks) = (&process.memory.date, process.clocks(self.now_us));
-        let BlockRequest::Write { expiry, .. } = request else {
+        let BlockRequest::Write(WriteOrder { expiry, .. }) = request else {
             return kept.earliest_date(clocks);
         };
         let valid_at = kept.date_for_capability(*expiry, clocks);

@@ -6,10 +6,14 @@ use eggs_client::ClientError;
 use eggs_gc::planning::{PassFacts, PassSchedule};
 use eggs_gc::{Cluster, Erasure, PassMemory, PassResult, ShardReader};
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
+use eggs_proto::block::{
+    BlockErased, BlockRefusal, BlockReply, BlockRequest, EraseBlock, StoreForwards,
+};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::forward::ExtentForward;
-use eggs_proto::shard::{GarbageBlock, ShardChange, ShardQuery, ShardReply, Usage};
+use eggs_proto::shard::{
+    GarbageBlock, GetUsage, InodePage, ShardChange, ShardQuery, ShardReply, Usage,
+};
 use eggs_proto::{GroupId, InodeId, MacTag, ShardId};
 
 use crate::client::{Client, Failure};
@@ -56,12 +60,12 @@ pub(crate) async fn query(
     let group = GroupId::of_shard(shard);
     let untouched = shard != InodeId::ROOT.shard()
         && client.sim.with(|world| !world.groups.contains_key(&group));
-    if untouched && asked == ShardQuery::Usage {
+    if untouched && asked == ShardQuery::Usage(GetUsage) {
         return Ok(ShardReply::Usage(Usage::default()));
     }
-    if untouched && matches!(asked, ShardQuery::FilesOnDisk { .. }) {
+    if untouched && matches!(asked, ShardQuery::FilesOnDisk(_)) {
         let (inodes, more) = (Vec::new(), false);
-        return Ok(ShardReply::Inodes { inodes, more });
+        return Ok(ShardReply::Inodes(InodePage { inodes, more }));
     }
     let deadline_us = client.deadline(TIMEOUT_S);
     client.query(shard, asked, deadline_us).await.map_err(error)
@@ -71,7 +75,11 @@ pub(crate) async fn query(
 struct Simulated(Client);
 
 impl ShardReader for Simulated {
-    async fn query(&self, shard: ShardId, asked: ShardQuery) -> Result<ShardReply, ClientError> {
+    async fn send_query(
+        &self,
+        shard: ShardId,
+        asked: ShardQuery,
+    ) -> Result<ShardReply, ClientError> {
         let mut answer = query(&self.0, shard, asked).await;
         if let Ok(ShardReply::Usage(usage)) = &mut answer
             && planted(Bug::VersionCollectedTooYoung)
@@ -113,7 +121,7 @@ impl Cluster for Simulated {
             .with(|world| world.disks.keys().copied().collect());
         for disk_id in disks {
             let forwards = new.to_vec();
-            let request = BlockRequest::StoreForwards { disk_id, forwards };
+            let request = BlockRequest::StoreForwards(StoreForwards { disk_id, forwards });
             if self.0.block(disk_id, request).await.is_ok() {
                 return Ok(());
             }
@@ -122,13 +130,13 @@ impl Cluster for Simulated {
     }
 
     async fn erase_block(&self, block: &GarbageBlock, capability: MacTag) -> Erasure {
-        let request = BlockRequest::Erase {
+        let request = BlockRequest::Erase(EraseBlock {
             facts: block.facts,
             write_expiry: block.write_expiry,
             capability,
-        };
+        });
         match self.0.block(block.facts.disk_id, request).await {
-            Ok(BlockReply::Erased { proof }) => Erasure::Erased(proof),
+            Ok(BlockReply::Erased(BlockErased { proof })) => Erasure::Erased(proof),
             Err(Failure::Block(BlockRefusal::WrongDisk | BlockRefusal::Overloaded)) => {
                 Erasure::DiskDown
             }

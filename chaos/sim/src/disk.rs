@@ -4,7 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
+use eggs_proto::block::{
+    BlockChecked, BlockErased, BlockRefusal, BlockReply, BlockRequest, BlockResult, BlockWritten,
+    CheckBlock, EraseBlock, WriteOrder,
+};
 use eggs_proto::{
     BlockFacts, BlockId, DiskId, DiskKey, ErasedBlocks, FailureDomainId, MacTag, NodeId, Statement,
     Time, Tombstone, is_capability_valid,
@@ -67,33 +70,33 @@ impl Disk {
             return Err(BlockRefusal::WrongDisk);
         }
         match request {
-            BlockRequest::Write {
+            BlockRequest::Write(WriteOrder {
                 facts,
                 expiry,
                 capability,
-            } => self.write(facts, *expiry, capability, now),
-            BlockRequest::Erase {
+            }) => self.write(facts, *expiry, capability, now),
+            BlockRequest::Erase(EraseBlock {
                 facts,
                 write_expiry,
                 capability,
-            } => self.erase(facts, *write_expiry, capability, now),
-            BlockRequest::Check { block, .. } => match self.blocks.get(block) {
-                Some(facts) => Ok(BlockReply::Checked {
+            }) => self.erase(facts, *write_expiry, capability, now),
+            BlockRequest::Check(CheckBlock { block, .. }) => match self.blocks.get(block) {
+                Some(facts) => Ok(BlockReply::Checked(BlockChecked {
                     checksum: facts.checksum,
                     size: facts.size,
-                }),
+                })),
                 None => Err(BlockRefusal::NotFound),
             },
-            BlockRequest::StoreForwards { .. } => Ok(BlockReply::Noted),
-            BlockRequest::Read { .. }
-            | BlockRequest::List { .. }
-            | BlockRequest::WriteMany { .. }
-            | BlockRequest::ReadMany { .. }
-            | BlockRequest::Locate { .. }
-            | BlockRequest::Describe { .. }
-            | BlockRequest::ReadForwards { .. }
-            | BlockRequest::Report { .. }
-            | BlockRequest::Damaged { .. } => Err(BlockRefusal::Forbidden),
+            BlockRequest::StoreForwards(_) => Ok(BlockReply::Noted),
+            BlockRequest::Read(_)
+            | BlockRequest::List(_)
+            | BlockRequest::WriteMany(_)
+            | BlockRequest::ReadMany(_)
+            | BlockRequest::Locate(_)
+            | BlockRequest::Describe(_)
+            | BlockRequest::ReadForwards(_)
+            | BlockRequest::Report(_)
+            | BlockRequest::Damaged(_) => Err(BlockRefusal::Forbidden),
         }
     }
 
@@ -128,7 +131,7 @@ impl Disk {
         self.blocks.insert(facts.block, *facts);
         self.lost.remove(&facts.block);
         let proof = self.key.sign(Statement::Written, facts);
-        Ok(BlockReply::Written { proof })
+        Ok(BlockReply::Written(BlockWritten { proof }))
     }
 
     fn erase(
@@ -156,6 +159,6 @@ impl Disk {
         }
         self.blocks.remove(&facts.block);
         let proof = self.key.sign(Statement::Erased, facts);
-        Ok(BlockReply::Erased { proof })
+        Ok(BlockReply::Erased(BlockErased { proof }))
     }
 }

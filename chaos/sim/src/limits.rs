@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use eggs_authorize::access::{AccessCheck, AccessStop, AccessView, needs};
 use eggs_authorize::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView};
-use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply, ShardRequest};
+use eggs_proto::shard::{
+    DescribeDirectory, GetTreeTotals, ShardChange, ShardQuery, ShardReply, ShardRequest,
+};
 use eggs_proto::{CallError, CallResult, GroupId, NodeId, QuotaRule, Refusal, ShardId, encode};
 
 use crate::coverage::label;
@@ -84,7 +86,9 @@ impl World {
 
     /// The checks of the simulation only ask about directories.
     fn ask_at_once(&mut self, query: &ShardQuery) -> Result<ShardReply, Refusal> {
-        let (ShardQuery::Directory { dir } | ShardQuery::Tree { dir }) = query else {
+        let (ShardQuery::Directory(DescribeDirectory { dir })
+        | ShardQuery::Tree(GetTreeTotals { dir })) = query
+        else {
             return Err(Refusal::Unsupported);
         };
         self.peek(dir.shard(), query)

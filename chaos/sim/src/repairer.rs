@@ -44,7 +44,11 @@ pub(crate) async fn repair_for_ever(client: Client) {
 struct SimulatedRepairer(Client);
 
 impl ShardReader for SimulatedRepairer {
-    async fn query(&self, shard: ShardId, asked: ShardQuery) -> Result<ShardReply, ClientError> {
+    async fn send_query(
+        &self,
+        shard: ShardId,
+        asked: ShardQuery,
+    ) -> Result<ShardReply, ClientError> {
         query(&self.0, shard, asked).await
     }
 }

@@ -3,7 +3,11 @@
 use eggs_cdc::CdcCommand;
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Command, CommandHeader};
-use eggs_proto::block::BlockRequest;
+use eggs_proto::block::{
+    BlockRequest, CheckBlock, DescribeBlocks, EraseBlock, ListBlocks, ListDamagedBlocks,
+    LocateBlocks, ReadBlock, ReadBlocks, ReadForwards, ReportBlock, StoreForwards, WriteBlocks,
+    WriteOrder,
+};
 use eggs_proto::cdc::CdcRequest;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::{Heartbeat, RegistryCall, RegistryReply, RegistryRequest, SpaceLevel};
@@ -341,18 +345,19 @@ impl World {
 
     fn serve_block(&mut self, caller: Caller, to: NodeId, request: BlockRequest) {
         let disk_id = match &request {
-            BlockRequest::Write { facts, .. } | BlockRequest::Erase { facts, .. } => facts.disk_id,
-            BlockRequest::WriteMany { orders } => orders[0].facts.disk_id,
-            BlockRequest::Read { disk_id, .. }
-            | BlockRequest::ReadMany { disk_id, .. }
-            | BlockRequest::Check { disk_id, .. }
-            | BlockRequest::List { disk_id, .. }
-            | BlockRequest::Locate { disk_id, .. }
-            | BlockRequest::Describe { disk_id, .. }
-            | BlockRequest::StoreForwards { disk_id, .. }
-            | BlockRequest::ReadForwards { disk_id, .. }
-            | BlockRequest::Report { disk_id, .. }
-            | BlockRequest::Damaged { disk_id } => *disk_id,
+            BlockRequest::Write(WriteOrder { facts, .. })
+            | BlockRequest::Erase(EraseBlock { facts, .. }) => facts.disk_id,
+            BlockRequest::WriteMany(WriteBlocks { orders }) => orders[0].facts.disk_id,
+            BlockRequest::Read(ReadBlock { disk_id, .. })
+            | BlockRequest::ReadMany(ReadBlocks { disk_id, .. })
+            | BlockRequest::Check(CheckBlock { disk_id, .. })
+            | BlockRequest::List(ListBlocks { disk_id, .. })
+            | BlockRequest::Locate(LocateBlocks { disk_id, .. })
+            | BlockRequest::Describe(DescribeBlocks { disk_id, .. })
+            | BlockRequest::StoreForwards(StoreForwards { disk_id, .. })
+            | BlockRequest::ReadForwards(ReadForwards { disk_id, .. })
+            | BlockRequest::Report(ReportBlock { disk_id, .. })
+            | BlockRequest::Damaged(ListDamagedBlocks { disk_id }) => *disk_id,
         };
         let incarnation = self.processes.get(&to).map_or(0, |p| p.incarnation);
         let delay = self.random.between(200, 6_000);

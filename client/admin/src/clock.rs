@@ -9,7 +9,7 @@ use eggs_cluster::agreed_date;
 use eggs_proto::clock::{ClockSkew, FutureDates};
 use eggs_proto::damage::DataEvent;
 use eggs_proto::fsck::ShardFix;
-use eggs_proto::shard::{JobProgress, ShardQuery, ShardReply, Usage};
+use eggs_proto::shard::{GetUsage, JobProgress, ShardReply, Usage, VisitDirectories, VisitFiles};
 use eggs_proto::{InodeId, Name, ShardId, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
@@ -110,7 +110,7 @@ pub async fn reset_future_dates(
     let found = &FutureCounts::default();
     let shards = stream::iter(ShardId::all()).map(Ok);
     let searched = shards.try_for_each_concurrent(SHARDS_IN_FLIGHT, async |shard| {
-        let usage: Usage = client.shard_query(shard, ShardQuery::Usage).await?;
+        let usage: Usage = client.shard_query(shard, GetUsage).await?;
         let future = FutureDates {
             now: clocks.date_ms.plus_ms(begin.elapsed().as_millis() as u64),
             log_time: usage.log_time(),
@@ -165,16 +165,17 @@ impl DateFix<'_> {
         if self.future.is_empty() {
             return Ok(());
         }
-        let queries: [fn(Option<InodeId>, u32) -> ShardQuery; 2] = [
-            |after, limit| ShardQuery::VisitDirectories { after, limit },
-            |after, limit| ShardQuery::VisitFiles { after, limit },
-        ];
-        for query in queries {
-            list_inodes(self.client, shard, query)
-                .try_for_each_concurrent(INODES_IN_FLIGHT, |inode| self.fix_inode(inode))
-                .await?;
-        }
-        Ok(())
+        let dirs = list_inodes(self.client, shard, |after, limit| VisitDirectories {
+            after,
+            limit,
+        });
+        let files = list_inodes(self.client, shard, |after, limit| VisitFiles {
+            after,
+            limit,
+        });
+        let fix = |inode| self.fix_inode(inode);
+        dirs.try_for_each_concurrent(INODES_IN_FLIGHT, fix).await?;
+        files.try_for_each_concurrent(INODES_IN_FLIGHT, fix).await
     }
 
     /// Fixes an inode and, if it is a directory, its names. Users may remove it meanwhile.

@@ -10,7 +10,9 @@ use eggs_client::{Client, ClientError, FollowLast, Resolved};
 use eggs_proto::meta::{MetaReply, MetaRequest, ReplicaInfo};
 use eggs_proto::registry::GetSettings;
 use eggs_proto::settings::ClusterSettings;
-use eggs_proto::shard::{ShardQuery, ShardReply, TransientInfo};
+use eggs_proto::shard::{
+    FilesOnDisk, InodePage, QueryRequest, TransientInfo, TransientPage, VisitTransients,
+};
 use eggs_proto::{
     CallError, ClusterMap, DiskId, GroupId, InodeId, LIST_ENTRIES_MAX, NodeId, Refusal, ShardId,
 };
@@ -99,18 +101,17 @@ pub(crate) fn new_unique_id(client: &Client) -> u64 {
 }
 
 /// Streams the inodes of a paged query. `query` gets the cursor and the page size.
-pub(crate) fn list_inodes(
+pub(crate) fn list_inodes<Q: QueryRequest<Reply = InodePage>>(
     client: &Client,
     shard: ShardId,
-    query: impl Fn(Option<InodeId>, u32) -> ShardQuery + Copy,
+    query: impl Fn(Option<InodeId>, u32) -> Q + Copy,
 ) -> impl Stream<Item = Result<InodeId, ClientError>> + Unpin {
     let pages = stream::try_unfold(Some(None), move |cursor| async move {
-        let Some(after) = cursor else { return Ok(None) };
-        let page = client.shard_query(shard, query(after, LIST_ENTRIES_MAX));
-        let ShardReply::Inodes { inodes, more } = page.await? else {
-            let what = format!("shard {shard}");
-            return Err(ClientError::Protocol { what });
+        let Some(after) = cursor else {
+            return Ok::<_, ClientError>(None);
         };
+        let page = client.shard_query(shard, query(after, LIST_ENTRIES_MAX));
+        let InodePage { inodes, more } = page.await?;
         let cursor = inodes.last().copied().filter(|_| more).map(Some);
         Ok(Some((stream::iter(inodes.into_iter().map(Ok)), cursor)))
     });
@@ -127,16 +128,12 @@ pub async fn list_transient_files(
 ) -> Result<Vec<(TransientInfo, u64)>, ClientError> {
     let (mut all, mut after, limit) = (Vec::new(), None, LIST_ENTRIES_MAX);
     loop {
-        let query = ShardQuery::VisitTransients { after, limit };
-        let ShardReply::Transients {
+        let query = VisitTransients { after, limit };
+        let TransientPage {
             transients,
             more,
             now,
-        } = client.shard_query(shard, query).await?
-        else {
-            let what = format!("shard {shard}");
-            return Err(ClientError::Protocol { what });
-        };
+        } = client.shard_query(shard, query).await?;
         after = transients.last().map(|last| (last.deadline, last.file));
         all.extend(transients.into_iter().map(|info| {
             let ms_left = info.deadline.ms_since(now);
@@ -154,7 +151,7 @@ pub(crate) fn list_files_on_disk(
     shard: ShardId,
     disk_id: DiskId,
 ) -> impl Stream<Item = Result<InodeId, ClientError>> + Unpin {
-    let query = move |after, limit| ShardQuery::FilesOnDisk {
+    let query = move |after, limit| FilesOnDisk {
         disk_id,
         after,
         limit,

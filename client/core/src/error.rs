@@ -2,7 +2,7 @@
 
 use eggs_cluster::GroupError;
 use eggs_proto::block::BlockRefusal;
-use eggs_proto::{BadName, DiskId, InodeId, Refusal, errno};
+use eggs_proto::{BadName, DiskId, GroupId, InodeId, Refusal, ShardId, errno};
 
 /// Linux errno: too many levels of symbolic links.
 const ELOOP: i32 = 40;
@@ -45,11 +45,13 @@ pub enum ClientError {
     /// The cluster map has no such disk, or no address of its process.
     #[error("disk {0} is not known to the cluster")]
     UnknownDisk(DiskId),
-    /// The reply does not match the request. This is a bug or an incompatible version.
-    #[error("{what} sent an unexpected reply; check that client and servers run the same release")]
+    /// A reply breaks the protocol. This is a bug or an incompatible version.
+    #[error("{what} sent {problem}; check that client and servers run the same release")]
     Protocol {
         /// The group, process or disk that was asked.
         what: String,
+        /// What it sent, such as "an empty page".
+        problem: &'static str,
     },
     /// More pages are corrupt than parity can repair.
     #[error(
@@ -101,8 +103,20 @@ impl From<GroupError> for ClientError {
             GroupError::Unreachable { what, cause } => Self::Unreachable { what, cause },
             GroupError::Deadline { what } => Self::Deadline { what },
             GroupError::Unauthorized { cause } => Self::Unauthorized { cause },
-            GroupError::Protocol { what } => Self::Protocol { what },
+            GroupError::Protocol { what, problem } => Self::Protocol { what, problem },
         }
+    }
+}
+
+impl ClientError {
+    /// Returns [`ClientError::Protocol`] for what a shard has sent.
+    pub fn from_shard(shard: ShardId, problem: &'static str) -> Self {
+        GroupError::protocol(GroupId::of_shard(shard), problem).into()
+    }
+
+    /// Returns [`ClientError::Protocol`] for what a disk has sent.
+    pub fn from_disk(disk_id: DiskId, problem: &'static str) -> Self {
+        GroupError::protocol(format_args!("disk {disk_id}"), problem).into()
     }
 }
 

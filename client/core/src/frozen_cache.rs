@@ -14,8 +14,13 @@
 
 use std::time::Duration;
 
+use crate::raw::shard::shard_reply;
 use eggs_cluster::Deadline;
-use eggs_proto::shard::{Dentry, Lease, LeasedNames, ShardQuery as Q, ShardReply};
+use eggs_proto::shard::{
+    Dentry, GetXattr, Lease, LeasedNames, ListDirectory, ListExtents, ListXattrs, ListingPage,
+    LookupName, QueryRequest, ReadLink, ShardQuery as Q, ShardReply, StatInode, WalkPath,
+    WalkedPath,
+};
 use eggs_proto::{InodeId, Name, QuotaRule, Refusal, decode, encode};
 use parking_lot::Mutex;
 use quick_cache::unsync::Cache;
@@ -25,7 +30,6 @@ use crate::client::{Client, Inner};
 use crate::error::ClientError;
 use crate::leases::boot_time;
 use crate::memory_cache::bounded_cache;
-use crate::raw::shard::unexpected_reply;
 
 /// The memory of the cache, in bytes.
 const BYTES_MAX: usize = if cfg!(test) { 4 << 10 } else { 128 << 20 };
@@ -86,15 +90,15 @@ impl FrozenCache {
     /// Returns the cached answer to a query. A walk may end early, as it does on a shard.
     fn find_answer(&self, query: &Q) -> Option<ShardAnswer> {
         frozen_subject(query)?;
-        let Q::Walk { dir, names } = query else {
+        let Q::Walk(WalkPath { dir, names }) = query else {
             return self.get(query);
         };
         let (dir, name) = (*dir, names.first()?.clone());
-        Some(match self.get(&Q::Lookup { dir, name })? {
-            Ok(reply) => Ok(ShardReply::Walked {
+        Some(match self.get(&Q::Lookup(LookupName { dir, name }))? {
+            Ok(reply) => Ok(ShardReply::Walked(WalkedPath {
                 dentries: vec![reply.try_into().ok()?],
                 refusal: None,
-            }),
+            })),
             Err(refusal) => Err(refusal),
         })
     }
@@ -102,10 +106,13 @@ impl FrozenCache {
     /// Caches what an answer says about frozen inodes.
     fn learn_answer(&self, query: &Q, answer: Result<&ShardReply, &Refusal>) {
         match (query, answer) {
-            (Q::Lookup { dir, name }, Ok(ShardReply::Dentry(dentry))) => {
+            (Q::Lookup(LookupName { dir, name }), Ok(ShardReply::Dentry(dentry))) => {
                 self.learn_dentry(*dir, name, dentry);
             }
-            (Q::Walk { dir, names }, Ok(ShardReply::Walked { dentries, .. })) => {
+            (
+                Q::Walk(WalkPath { dir, names }),
+                Ok(ShardReply::Walked(WalkedPath { dentries, .. })),
+            ) => {
                 let mut at = *dir;
                 for (name, dentry) in names.iter().zip(dentries) {
                     self.learn_dentry(at, name, dentry);
@@ -113,23 +120,26 @@ impl FrozenCache {
                 }
             }
             _ if frozen_subject(query).is_none() => {}
-            (Q::List { dir, .. }, Ok(ShardReply::Listing { entries, .. })) => {
+            (
+                Q::List(ListDirectory { dir, .. }),
+                Ok(ShardReply::Listing(ListingPage { entries, .. })),
+            ) => {
                 for entry in entries {
                     self.learn_dentry(*dir, &entry.name, &entry.dentry);
                 }
                 self.put(query, answer);
             }
             // A reader fetches a later extent again because its blocks have moved.
-            (Q::Extents { offset: 1.., .. }, _) => {
+            (Q::Extents(ListExtents { offset: 1.., .. }), _) => {
                 let mut first = query.clone();
-                if let Q::Extents { offset, .. } = &mut first {
+                if let Q::Extents(ListExtents { offset, .. }) = &mut first {
                     *offset = 0;
                 }
                 self.remove(&first);
             }
             (_, Ok(_))
-            | (Q::Lookup { .. }, Err(Refusal::NotFound))
-            | (Q::GetXattr { .. }, Err(Refusal::NoAttribute)) => self.put(query, answer),
+            | (Q::Lookup(_), Err(Refusal::NotFound))
+            | (Q::GetXattr(_), Err(Refusal::NoAttribute)) => self.put(query, answer),
             (_, Err(_)) => self.remove(query),
         }
     }
@@ -143,18 +153,24 @@ impl FrozenCache {
         for told in directories.filter_map(|it| it.file.take()) {
             let inode = told.attributes.inode;
             let reply = ShardReply::Attributes(told.attributes);
-            self.put(&Q::Stat { inode }, Ok(&reply));
+            self.put(&Q::Stat(StatInode { inode }), Ok(&reply));
         }
     }
 
     fn learn_dentry(&self, dir: InodeId, name: &Name, dentry: &Dentry) {
         if dir.is_frozen() {
             let name = name.clone();
-            self.put(&Q::Lookup { dir, name }, Ok(&ShardReply::Dentry(*dentry)));
+            self.put(
+                &Q::Lookup(LookupName { dir, name }),
+                Ok(&ShardReply::Dentry(*dentry)),
+            );
         }
         let inode = dentry.inode;
         if let Some(attributes) = dentry.attributes.filter(|_| inode.is_frozen()) {
-            self.put(&Q::Stat { inode }, Ok(&ShardReply::Attributes(attributes)));
+            self.put(
+                &Q::Stat(StatInode { inode }),
+                Ok(&ShardReply::Attributes(attributes)),
+            );
         }
     }
 }
@@ -162,11 +178,13 @@ impl FrozenCache {
 /// Returns the frozen inode that a query is about, if the cache keeps such answers.
 fn frozen_subject(query: &Q) -> Option<InodeId> {
     let inode = match query {
-        Q::Lookup { dir, .. } | Q::Walk { dir, .. } | Q::List { dir, .. } => dir,
+        Q::Lookup(LookupName { dir, .. })
+        | Q::Walk(WalkPath { dir, .. })
+        | Q::List(ListDirectory { dir, .. }) => dir,
         Q::ListSorted(listing) => &listing.dir,
-        Q::Stat { inode } | Q::ReadLink { inode } => inode,
-        Q::GetXattr { inode, .. } | Q::ListXattrs { inode } => inode,
-        Q::Extents { file, .. } => file,
+        Q::Stat(StatInode { inode }) | Q::ReadLink(ReadLink { inode }) => inode,
+        Q::GetXattr(GetXattr { inode, .. }) | Q::ListXattrs(ListXattrs { inode }) => inode,
+        Q::Extents(ListExtents { file, .. }) => file,
         _other => return None,
     };
     inode.is_frozen().then_some(*inode)
@@ -208,32 +226,35 @@ impl Inner {
     }
 
     /// Answers a query about an inode from the cache, or else asks its shard.
-    pub(crate) async fn query_cached<T: TryFrom<ShardReply>>(
+    pub(crate) async fn query_cached<R: QueryRequest>(
         &self,
         inode: InodeId,
-        query: Q,
+        query: R,
         deadline: Deadline,
-    ) -> Result<T, ClientError> {
+    ) -> Result<R::Reply, ClientError> {
+        let query: Q = query.into();
         let is_admitted = |_: &ShardAnswer| {
             self.places.is_none() || boot_time() < *self.frozen.admitted.lock() + ADMISSION_TRUSTED
         };
         let Some(answer) = self.frozen.find_answer(&query).filter(is_admitted) else {
-            return self.query_and_cache(inode, query, deadline).await;
+            let reply = self.query_and_cache(inode, query, deadline).await?;
+            return shard_reply(inode.shard(), reply);
         };
         let reply = answer?;
         if let Some(places) = &self.places {
-            places.learn_names(&query, &reply);
+            places.learn_reply(Some(&query), &reply);
         }
-        (reply.try_into()).map_err(|_| unexpected_reply(inode.shard()))
+        shard_reply(inode.shard(), reply)
     }
 
     /// Asks the shard of an inode, and caches what it answers about frozen inodes.
-    pub(crate) async fn query_and_cache<T: TryFrom<ShardReply>>(
+    pub(crate) async fn query_and_cache<R: QueryRequest>(
         &self,
         inode: InodeId,
-        query: Q,
+        query: R,
         deadline: Deadline,
-    ) -> Result<T, ClientError> {
+    ) -> Result<R::Reply, ClientError> {
+        let query: Q = query.into();
         let copy = inode.is_read_only().then(|| query.clone());
         let asked = copy.as_ref().map(|_| boot_time()).unwrap_or_default();
         let answer = self.query(inode.shard(), query, deadline).await;
@@ -247,7 +268,7 @@ impl Inner {
             }
             (None, _) | (Some(_), Err(_)) => {}
         }
-        (answer?.try_into()).map_err(|_| unexpected_reply(inode.shard()))
+        shard_reply(inode.shard(), answer?)
     }
 }
 
@@ -263,7 +284,7 @@ mod tests {
 
     fn lookup(dir: InodeId, name: impl ToString) -> Q {
         let name = Name::new(name.to_string()).unwrap();
-        Q::Lookup { dir, name }
+        Q::Lookup(LookupName { dir, name })
     }
 
     fn found(inode: InodeId) -> ShardReply {
@@ -302,12 +323,14 @@ mod tests {
     #[test]
     fn fetching_a_layout_again_ends_the_cached_one() {
         let cache = FrozenCache::default();
-        let extents = |offset| Q::Extents {
-            file: frozen(InodeKind::File, 2),
-            offset,
-            limit: 1,
-            cookie: None,
-            version: None,
+        let extents = |offset| {
+            Q::Extents(ListExtents {
+                file: frozen(InodeKind::File, 2),
+                offset,
+                limit: 1,
+                cookie: None,
+                version: None,
+            })
         };
         let reply = ShardReply::Done;
         for (offset, answer) in [(4096, Ok(&reply)), (0, Err(&Refusal::NotFound))] {

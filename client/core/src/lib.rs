@@ -150,10 +150,11 @@ pub use error::{ClientError, ClosedReason};
 pub use last_use::{SurveyObserver, UnusedEntry, UnusedSearch};
 pub use leases::{ChangeQueue, QueueNeed, boot_time};
 pub use namespace::{
-    ClassStatistics, CommitTurn, POLICY_LIFETIME, Page, RenameEntry, Statistics, VersionPage,
-    own_attributes, was_shown,
+    ClassStatistics, CommitTurn, POLICY_LIFETIME, RenameEntry, Statistics, own_attributes,
+    was_shown,
 };
 pub use path::{FollowLast, NewEntry, PathVersions, Resolved, Versions, WayDirectory};
+pub use raw::shard::shard_reply;
 pub use read::{FileReader, RebuiltBlock, SeekTarget};
 pub use read_from::{NotAReplica, ReadFrom};
 pub use tree::{
@@ -174,9 +175,9 @@ pub use eggs_proto as proto;
 pub use eggs_proto::block::BlockRefusal;
 pub use eggs_proto::cdc::{EntryName, RemovalCondition};
 pub use eggs_proto::shard::{
-    Dentry, DirectoryCursor, DirectoryInfo, DiscardVersion, ListEntry, MarkDeleted, MarkerKind,
-    NameScope, NewDentry, OldVersion, PublishTarget, Replace, SortedEntry, SortedListing,
-    SortedPage, UnlinkFile, VersionKey, VersionKind,
+    Dentry, DirectoryCursor, DirectoryInfo, DiscardVersion, ListEntry, ListingPage, MarkDeleted,
+    MarkerKind, NameScope, NewDentry, OldVersion, PublishTarget, Replace, SortedEntry,
+    SortedListing, SortedPage, UnlinkFile, VersionKey, VersionKind, VersionPage,
 };
 pub use eggs_proto::tree::TreeTotals;
 pub use eggs_proto::{

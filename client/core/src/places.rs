@@ -6,9 +6,7 @@
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    CommitContent, Dentry, FilePlace, NewTransient, RemoveXattr, RenewDraft, SaveDraft,
-    SetAttributes, SetLocks, SetXattr, ShardChange, ShardQuery, ShardReply, ShareExtents,
-    StartedFile,
+    Dentry, FilePlace, NewTransient, QueryInput, QueryRequest, ShardQuery, ShardReply, StartedFile,
 };
 use eggs_proto::{Cookie, InodeId, Name};
 use parking_lot::Mutex;
@@ -72,58 +70,108 @@ impl FilePlaces {
         self.put(file, FilePlace::Writer(cookie));
     }
 
-    /// Notes the names in an answer.
-    pub(crate) fn learn_names(&self, query: &ShardQuery, reply: &ShardReply) {
-        match (query, reply) {
-            (ShardQuery::Lookup { dir, name }, ShardReply::Dentry(dentry)) => {
-                self.put_name(*dir, name, dentry);
-            }
-            (ShardQuery::Walk { dir, names }, ShardReply::Walked { dentries, .. }) => {
-                let mut at = *dir;
-                for (name, dentry) in names.iter().zip(dentries) {
-                    self.put_name(at, name, dentry);
-                    at = dentry.inode;
+    /// Notes the files in a reply. `query` is the query that it answers, and `None` for a change.
+    pub(crate) fn learn_reply(&self, query: Option<&ShardQuery>, reply: &ShardReply) {
+        use ShardReply as R;
+        let input = query.map(|query| query.footprint().input);
+        let dir = input.and_then(QueryInput::subject);
+        match reply {
+            R::Dentry(dentry) => {
+                if let Some(QueryInput::Entry(dir, name)) = input {
+                    self.put_name(dir, name, dentry);
                 }
             }
-            (ShardQuery::List { dir, .. }, ShardReply::Listing { entries, .. }) => {
-                for entry in entries {
-                    self.put_name(*dir, &entry.name, &entry.dentry);
-                }
-            }
-            (ShardQuery::ListSorted(listing), ShardReply::Sorted(page)) => {
-                for entry in &page.entries {
-                    if let Some(dentry) = &entry.dentry {
-                        self.put_name(listing.dir, &entry.name, dentry);
+            R::Walked(walked) => {
+                if let Some(QueryInput::Path(mut at, names)) = input {
+                    for (name, dentry) in names.iter().zip(&walked.dentries) {
+                        self.put_name(at, name, dentry);
+                        at = dentry.inode;
                     }
                 }
             }
-            (ShardQuery::Versions { dir, .. }, ShardReply::Versions { versions, .. }) => {
-                let elsewhere = |inode: InodeId| inode.shard() != dir.shard();
-                for old in versions.iter().filter(|old| elsewhere(old.inode)) {
-                    let (dir, name) = (*dir, old.key.name.clone());
+            R::Listing(page) => {
+                let Some(dir) = dir else { return };
+                for entry in &page.entries {
+                    self.put_name(dir, &entry.name, &entry.dentry);
+                }
+            }
+            R::Sorted(page) => {
+                let Some(dir) = dir else { return };
+                for entry in &page.entries {
+                    if let Some(dentry) = &entry.dentry {
+                        self.put_name(dir, &entry.name, dentry);
+                    }
+                }
+            }
+            R::Versions(page) => {
+                let Some(dir) = dir else { return };
+                for old in (page.versions.iter()).filter(|old| old.inode.shard() != dir.shard()) {
+                    let name = old.key.name.clone();
                     self.put(old.inode, FilePlace::Name(EntryName { dir, name }));
                 }
             }
-            (_, _) => {}
-        }
-    }
-
-    /// Notes files that this client writes.
-    pub(crate) fn learn_written(&self, reply: &ShardReply) {
-        match reply {
-            ShardReply::Transient(NewTransient { file, cookie })
-            | ShardReply::Started(StartedFile { file, cookie, .. }) => {
-                self.put_writer(*file, *cookie);
+            R::Transient(NewTransient { file, cookie })
+            | R::Started(StartedFile { file, cookie, .. }) => self.put_writer(*file, *cookie),
+            R::Preallocated(files) => {
+                for started in files {
+                    self.put_writer(started.file, started.cookie);
+                }
             }
-            ShardReply::Preallocated(preallocations) => preallocations
-                .iter()
-                .for_each(|it| self.put_writer(it.file, it.cookie)),
-            ShardReply::Reserved(files) => {
+            R::Reserved(files) => {
                 for (file, cookie) in files {
                     self.put_writer(*file, *cookie);
                 }
             }
-            _other => {}
+            // These lead a restricted client to no file whose place it does not know yet.
+            R::Done
+            | R::Attributes(_)
+            | R::Target(_)
+            | R::Extents(_)
+            | R::Directory(_)
+            | R::Transients(_)
+            | R::Inodes(_)
+            | R::Garbage(_)
+            | R::Usage(_)
+            | R::Placed(_)
+            | R::Published(_)
+            | R::Progress(_)
+            | R::DentryLocked(_)
+            | R::Xattr(_)
+            | R::Xattrs(_)
+            | R::Fsck(_)
+            | R::Tree(_)
+            | R::TreesTaken(_)
+            | R::TreeFsck(_)
+            | R::Shared(_)
+            | R::Leased(_)
+            | R::Committed(_)
+            | R::LockConflict(_)
+            | R::Recall(_)
+            | R::Watched(_)
+            | R::Owners(_)
+            | R::Delegated(_)
+            | R::Snapshot(_)
+            | R::Frozen(_)
+            | R::Catalog(_)
+            | R::Snapshots(_)
+            | R::FrozenInodes(_)
+            | R::FrozenEntries(_)
+            | R::HeldSpace(_)
+            | R::Quotas(_)
+            | R::Removed(_)
+            | R::Renamed(_)
+            | R::Ancestors(_)
+            | R::ManyLeased(_)
+            | R::Quiet(_)
+            | R::Images(_)
+            | R::HoldingFiles(_)
+            | R::Settled(_)
+            | R::Settings(_)
+            | R::Forms(_)
+            | R::Schedule(_)
+            | R::Uses(_)
+            | R::LoggedReads(_)
+            | R::FlashQueue(_) => {}
         }
     }
 
@@ -135,23 +183,9 @@ impl FilePlaces {
     }
 }
 
-/// The file whose place a change needs.
-pub(crate) const fn subject_of(change: &ShardChange) -> Option<InodeId> {
-    match change {
-        ShardChange::SetAttributes(SetAttributes { inode, .. })
-        | ShardChange::SetXattr(SetXattr { inode, .. })
-        | ShardChange::RemoveXattr(RemoveXattr { inode, .. })
-        | ShardChange::Commit(CommitContent { file: inode, .. })
-        | ShardChange::SetLocks(SetLocks { file: inode, .. })
-        | ShardChange::ShareExtents(ShareExtents { from: inode, .. }) => Some(*inode),
-        ShardChange::SaveDraft(SaveDraft { terms, .. })
-        | ShardChange::RenewDraft(RenewDraft { terms, .. }) => terms.replaces,
-        _other => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use eggs_proto::shard::LookupName;
     use eggs_proto::{InodeKind, ShardId, Time};
 
     use super::*;
@@ -160,13 +194,13 @@ mod tests {
     fn only_files_of_other_shards_are_remembered_and_not_for_ever() {
         let places = FilePlaces::default();
         let (dir, name) = (InodeId::ROOT, Name::new("a").unwrap());
-        let query = ShardQuery::Lookup { dir, name };
+        let query = ShardQuery::Lookup(LookupName { dir, name });
         let dentry = |kind, number| Dentry {
             inode: InodeId::new(kind, ShardId(3), number),
             created: Time(0),
             attributes: None,
         };
-        let learn = |dentry| places.learn_names(&query, &ShardReply::Dentry(dentry));
+        let learn = |dentry| places.learn_reply(Some(&query), &ShardReply::Dentry(dentry));
         let (file, dir) = (dentry(InodeKind::File, 1), dentry(InodeKind::Directory, 2));
         learn(file);
         learn(dir);

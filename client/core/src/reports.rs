@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_cluster::ExpiringMap;
-use eggs_proto::block::{BlockRefusal, BlockRequest};
+use eggs_proto::block::{BlockRefusal, ReportBlock};
 use eggs_proto::{BlockId, BlockState, DiskId, ExtentBlock, InodeId};
 use tokio::sync::Semaphore;
 
@@ -108,7 +108,7 @@ impl Inner {
         let (Some(inner), Some(())) = (self.shared_handle(), reports.recent.get(known)) else {
             return;
         };
-        let request = BlockRequest::Report {
+        let request = ReportBlock {
             disk_id,
             block,
             file: place.file,
@@ -117,13 +117,7 @@ impl Inner {
         self.runtime.spawn(async move {
             let _held = permit;
             let told = inner
-                .call_block(
-                    disk_id,
-                    &request,
-                    Bytes::new(),
-                    TIMEOUT,
-                    &Default::default(),
-                )
+                .call_block(disk_id, request, Bytes::new(), TIMEOUT, &Default::default())
                 .await;
             if let Err(error) = told {
                 tracing::debug!(%disk_id, %block, %error, "cannot report a damaged block");

@@ -10,8 +10,7 @@
 //!
 //! An implicit directory has the access time 0. The mark is an attribute because the coordinator
 //! sets those in the step that makes the directory.
-
-use eggs_client::proto::shard::ShardQuery;
+use eggs_client::proto::shard::LookupName;
 use eggs_client::{
     Attributes, ClientError, Dentry, FileTime, InodeId, InodeKind, Name, NameScope, NewAttributes,
     OptionalResult as _, Refusal, SortedListing,
@@ -97,7 +96,7 @@ impl ObjectTree {
         name: &Name,
     ) -> Result<Option<Dentry>, ClientError> {
         let name = name.clone();
-        let query = ShardQuery::Lookup { dir, name };
+        let query = LookupName { dir, name };
         self.client.shard_query(dir.shard(), query).await.if_found()
     }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use eggs_client::{Client, ClientConfig};
-use eggs_proto::shard::{ShardQuery, Usage};
+use eggs_proto::shard::GetUsage;
 use eggs_proto::{ClusterMap, DiskState, GroupId, ShardId};
 use futures::{StreamExt, stream};
 
@@ -117,7 +117,7 @@ pub async fn wait_for_cluster(
 
 /// Returns the shard if it answers a query.
 async fn query_shard(client: &Client, shard: ShardId) -> Option<ShardId> {
-    let answer = client.shard_query::<Usage>(shard, ShardQuery::Usage).await;
+    let answer = client.shard_query(shard, GetUsage).await;
     answer.is_ok().then_some(shard)
 }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::shard::{DescribeDirectory, ShardQuery, ShardReply};
 use eggs_proto::{InodeId, Ownership, Refusal};
 
 const REMEMBERED_MAX: usize = 65_536;
@@ -52,7 +52,10 @@ impl ParentView {
         since: Duration,
     ) -> Result<Option<&KnownDirectory>, ShardQuery> {
         let known = self.0.get(&dir).filter(|known| known.at >= since);
-        Ok(known.ok_or(ShardQuery::Directory { dir })?.value.as_ref())
+        Ok(known
+            .ok_or(ShardQuery::Directory(DescribeDirectory { dir }))?
+            .value
+            .as_ref())
     }
 
     /// Notes the answer to a query for a directory. Ignores all others.
@@ -62,7 +65,7 @@ impl ParentView {
         answer: &Result<ShardReply, Refusal>,
         now: Duration,
     ) {
-        let ShardQuery::Directory { dir } = query else {
+        let ShardQuery::Directory(DescribeDirectory { dir }) = query else {
             return;
         };
         let known = match answer {

@@ -4,7 +4,7 @@
 
 use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply};
+use eggs_proto::shard::{GetCatalog, ShardChange, ShardQuery, ShardReply};
 use eggs_proto::{CallError, CallResult, Refusal};
 
 use crate::shard_query::ask_shard;
@@ -27,7 +27,8 @@ pub async fn check_recording(
     };
     let tree = snapshot.tree;
     // In a box, because other changes must not pay for its size.
-    let ask = async { ask_shard(cluster, &ShardQuery::Catalog { tree }, deadline).await };
+    let ask =
+        async { ask_shard(cluster, &ShardQuery::Catalog(GetCatalog { tree }), deadline).await };
     match Box::pin(ask).await {
         Ok(Ok(ShardReply::Catalog(it))) if it.is_open_to_clients(snapshot) => Ok(None),
         Ok(_) => Ok(Some(Refusal::NoSnapshot)),

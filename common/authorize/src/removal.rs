@@ -6,7 +6,9 @@
 use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::cdc::{CdcOperation, RemovalCondition};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{Replace, ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    DescribeDirectory, GetDirectorySettings, LookupName, Replace, ShardQuery, ShardReply,
+};
 use eggs_proto::{
     CallError, CallResult, DEPTH_MAX, DirectorySettings, InodeId, KEPT_SETTINGS, Refusal,
 };
@@ -72,7 +74,8 @@ pub async fn check_removal(
         Some(&RemovalCondition { dir, .. }) => {
             // Below that level, the client has checked what the shard stores.
             if cluster.map().level.permits(&KEPT_SETTINGS)
-                && let Ok(ShardReply::Settings(found)) = ask(ShardQuery::Settings { dir }).await?
+                && let Ok(ShardReply::Settings(found)) =
+                    ask(ShardQuery::Settings(GetDirectorySettings { dir })).await?
             {
                 stored = found;
             }
@@ -81,7 +84,7 @@ pub async fn check_removal(
         None if protects_none || caller == PeerRole::Server => return Ok(None),
         None => {
             let (dir, name) = (entry.dir, entry.name.clone());
-            match ask(ShardQuery::Lookup { dir, name }).await? {
+            match ask(ShardQuery::Lookup(LookupName { dir, name })).await? {
                 Ok(ShardReply::Dentry(found)) => found.inode,
                 Err(Refusal::Locked) => return Ok(Some(Refusal::Locked)),
                 Ok(_) | Err(_) => return Ok(None),
@@ -103,7 +106,12 @@ pub async fn find_ancestors(
 ) -> CallResult<Vec<InodeId>> {
     let mut ancestors = Vec::new();
     while dir != InodeId::ROOT && ancestors.len() < DEPTH_MAX {
-        let answer = ask_shard(cluster, &ShardQuery::Directory { dir }, deadline).await;
+        let answer = ask_shard(
+            cluster,
+            &ShardQuery::Directory(DescribeDirectory { dir }),
+            deadline,
+        )
+        .await;
         let Ok(ShardReply::Directory(info)) = answer.map_err(unavailable_error)? else {
             break;
         };

@@ -12,7 +12,7 @@ use eggs_cluster::{ClusterClient, Deadline, ExpiringMap};
 use eggs_proto::registry::GetSettings;
 use eggs_proto::retention::{RetentionDemand, RetentionLocks};
 use eggs_proto::settings::ClusterSettings;
-use eggs_proto::shard::{Replace, ShardQuery, ShardReply};
+use eggs_proto::shard::{DescribeDirectory, Replace, ShardQuery, ShardReply};
 use eggs_proto::{CallError, CallResult, DEPTH_MAX, InodeId, PolicySet, Refusal, RetentionPolicy};
 
 use crate::shard_query::ask_shard;
@@ -183,7 +183,7 @@ impl RetentionWatch {
         {
             return Ok(step);
         }
-        let query = ShardQuery::Directory { dir };
+        let query = ShardQuery::Directory(DescribeDirectory { dir });
         let answer = ask_shard(&self.cluster, &query, deadline).await;
         let ShardReply::Directory(info) = answer.map_err(unavailable_error)?? else {
             return Err(unavailable_error("a shard sent an unexpected reply"));

@@ -3,8 +3,10 @@
 //! **Invariant:** all attempts send the same bytes. So a change keeps its request id until the
 //! caller knows the answer.
 
+use std::fmt::Display;
 use std::time::Duration;
 
+use crate::error::decode_reply;
 use bytes::Bytes;
 use eggs_proto::cdc::CdcRequest;
 use eggs_proto::shard::ShardCall;
@@ -100,12 +102,7 @@ impl ClusterClient {
         let name = || format!("{} {}", call.group, call.name);
         let calling = async {
             let reply = self.call_until_decided(call, deadline).await?;
-            match decode::<CallResult<T>>(&reply) {
-                Ok(Ok(answer)) => Ok(answer),
-                Ok(Err(_)) | Err(_) => Err(GroupError::Protocol {
-                    what: call.group_name(),
-                }),
-            }
+            decode_answer(call.group, &reply)
         };
         fallible_step(name, calling).await
     }
@@ -123,10 +120,7 @@ impl ClusterClient {
         while let Some(timeout) = deadline.attempt_timeout(call.attempt) {
             if let Some(target) = routing::target(&self.map(), node) {
                 match self.try_call(call, target, timeout).await {
-                    Ok(reply) => {
-                        let answer = decode::<CallResult<T>>(&reply).ok().and_then(Result::ok);
-                        return answer.ok_or_else(|| GroupError::Protocol { what: what() });
-                    }
+                    Ok(reply) => return decode_answer(what(), &reply),
                     Err(failure) => cause = describe_failure(&failure),
                 }
             }
@@ -323,8 +317,16 @@ pub(crate) fn permanent_error(what: String, failure: AttemptFailure) -> GroupErr
                 cause: describe_failure(&failure),
             }
         }
-        AttemptFailure::Call(_) => GroupError::Protocol { what },
+        AttemptFailure::Call(_) => {
+            GroupError::protocol(what, "an error that does not fit the request")
+        }
     }
+}
+
+/// Decodes a reply that is known to be no error.
+fn decode_answer<T: DeserializeOwned>(sender: impl Display, body: &[u8]) -> Result<T, GroupError> {
+    let answer: CallResult<T> = decode_reply(&sender, body)?;
+    answer.map_err(|_| GroupError::protocol(sender, "an error that does not fit the request"))
 }
 
 fn deadline_error(call: &GroupCall, last: Option<AttemptFailure>) -> GroupError {

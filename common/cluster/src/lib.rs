@@ -46,7 +46,7 @@ pub use agreed_date::agreed_date;
 pub use client::ClusterClient;
 pub use clocks::{CLOCK_SURVEY_PERIOD, ClockSurvey};
 pub use deadline::{Backoff, Deadline};
-pub use error::GroupError;
+pub use error::{GroupError, decode_reply, extract_reply};
 pub use expiring_map::ExpiringMap;
 pub use group_call::{GroupCall, ReplicaChoice};
 pub use map::KnownCluster;

@@ -302,10 +302,7 @@ impl ClusterClient {
                         map
                     })
                 }
-                _other => {
-                    let what = GroupId::REGISTRY.to_string();
-                    return Err(GroupError::Protocol { what });
-                }
+                _other => return Err(GroupError::protocol(GroupId::REGISTRY, "no cluster map")),
             };
             if cache.keys == KeyFetching::Enabled {
                 let view = self.known_cluster();

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::error::extract_reply;
 use bytes::Bytes;
 use eggs_proto::clock::ClockSkew;
 use eggs_proto::recovery::LastKnown;
@@ -52,7 +53,7 @@ impl ClusterClient {
             replica,
         };
         let reply: RegistryReply = self.call_group(&call, Deadline::after(timeout)).await?;
-        extract_reply(reply)
+        extract_reply(GroupId::REGISTRY, reply)
     }
 
     /// Sends a query once to one replica. Returns `None` if that fails.
@@ -77,7 +78,8 @@ impl ClusterClient {
             is_poll: false,
         };
         let first_page = self.ask_any_replica(request, timeout).await?;
-        self.complete_map(extract_reply(first_page)?, timeout).await
+        let first_page = extract_reply(GroupId::REGISTRY, first_page)?;
+        self.complete_map(first_page, timeout).await
     }
 
     /// Fetches the pages of a map after its first one.
@@ -214,10 +216,4 @@ impl ClusterClient {
         let known = answers.into_iter().flatten();
         known.max_by_key(|known| known.map.epoch)
     }
-}
-
-fn extract_reply<T: TryFrom<RegistryReply>>(reply: RegistryReply) -> Result<T, GroupError> {
-    reply.try_into().map_err(|_| GroupError::Protocol {
-        what: GroupId::REGISTRY.to_string(),
-    })
 }

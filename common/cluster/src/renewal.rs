@@ -8,9 +8,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::error::decode_reply;
 use bytes::Bytes;
 use eggs_proto::authority::{AuthorityReply, AuthorityRequest};
-use eggs_proto::{CallResult, GroupId, MessageKind, decode, encode};
+use eggs_proto::{CallResult, GroupId, MessageKind, encode};
 use eggs_rpc::{CertifiedKey, NewKey, next_tick};
 use futures::future::BoxFuture;
 use tokio::time::Instant;
@@ -151,7 +152,7 @@ impl ClusterClient {
         news: AuthorityReply,
     ) -> Result<(), GroupError> {
         let AuthorityReply::News { trust, date, .. } = news else {
-            return Err(unexpected_reply());
+            return Err(GroupError::protocol(WHAT, "a certificate in place of news"));
         };
         let credentials = self.rpc().credentials();
         let before = credentials.current();
@@ -163,7 +164,7 @@ impl ClusterClient {
         if let Some(trust) = trust {
             credentials
                 .learn_trust(&trust)
-                .map_err(|_| unexpected_reply())?;
+                .map_err(|_| GroupError::protocol(WHAT, "a trust bundle that cannot be adopted"))?;
             is_due |= before.is_behind(&trust);
         }
         if is_due {
@@ -172,9 +173,9 @@ impl ClusterClient {
                 public_key: key.public.clone(),
             };
             for renewed in certify_keys(vec![key], self.ask_authority(address, &request).await?)? {
-                credentials
-                    .adopt_key(&renewed)
-                    .map_err(|_| unexpected_reply())?;
+                credentials.adopt_key(&renewed).map_err(|_| {
+                    GroupError::protocol(WHAT, "a certificate that cannot be adopted")
+                })?;
                 tracing::info!(
                     authority = renewed.trust().generation,
                     "the certificate is renewed"
@@ -200,7 +201,10 @@ impl ClusterClient {
             .and_then(|node| self.address_of(node));
         let mut addresses = self.registry_addresses();
         addresses.sort_by_key(|address| Some(*address) != leader);
-        let mut failure = unexpected_reply();
+        let mut failure = GroupError::Unreachable {
+            what: WHAT.to_owned(),
+            cause: "no address of the registry is known".to_owned(),
+        };
         for step in 0..addresses.len() {
             let address = addresses[(turn + step) % addresses.len()];
             match self.ask_authority(address, request).await {
@@ -227,7 +231,7 @@ impl ClusterClient {
             let reply = reply
                 .await
                 .map_err(|error| failed(AttemptFailure::Rpc(error)))?;
-            let reply: CallResult<_> = decode(&reply.body).map_err(|_| unexpected_reply())?;
+            let reply: CallResult<_> = decode_reply(WHAT, &reply.body)?;
             reply.map_err(|error| failed(AttemptFailure::Call(error)))
         })
     }
@@ -242,14 +246,10 @@ fn certify_keys(keys: Vec<NewKey>, reply: AuthorityReply) -> Result<Vec<Certifie
                 .map(|(key, signed)| CertifiedKey::new(key, signed));
             certified
                 .collect::<Result<_, _>>()
-                .map_err(|_| unexpected_reply())
+                .map_err(|_| GroupError::protocol(WHAT, "a certificate that does not fit its key"))
         }
-        AuthorityReply::Signed(_) | AuthorityReply::News { .. } => Err(unexpected_reply()),
-    }
-}
-
-fn unexpected_reply() -> GroupError {
-    GroupError::Protocol {
-        what: WHAT.to_owned(),
+        AuthorityReply::Signed(_) | AuthorityReply::News { .. } => {
+            Err(GroupError::protocol(WHAT, "no certificate for some key"))
+        }
     }
 }

@@ -6,10 +6,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::error::decode_reply;
 use crate::moves::{Move, Next, next_step, next_to_add};
 use bytes::Bytes;
 use eggs_proto::meta::{MetaReply, MetaRequest, ReplicaInfo};
-use eggs_proto::{CallError, CallResult, GroupId, MessageKind, NodeId, decode, encode};
+use eggs_proto::{CallError, CallResult, GroupId, MessageKind, NodeId, encode};
 
 use crate::{ClusterClient, GroupError};
 
@@ -68,7 +69,7 @@ impl ClusterClient {
         let (kind, none) = (MessageKind::Meta, Bytes::new());
         let body = Bytes::from(encode(request));
         match self.rpc().call(address, kind, timeout, body, none).await {
-            Ok(reply) => decode(&reply.body).map_err(|_| GroupError::Protocol { what }),
+            Ok(reply) => decode_reply(what, &reply.body),
             Err(error) => {
                 let cause = error.to_string();
                 Err(GroupError::Unreachable { what, cause })

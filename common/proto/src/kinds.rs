@@ -1,10 +1,9 @@
 //! The names of all requests and refusals. Tests check that none is forgotten anywhere.
 
 use crate::Refusal;
-use crate::block::BlockRequest;
 use crate::cdc::{CdcOperation, CdcRequest};
 use crate::meta::MetaRequest;
-use crate::shard::{ShardQuery, ShardRequest};
+use crate::shard::ShardRequest;
 
 macro_rules! kinds {
     ($enum:ident: $($kind:ident)*) => {
@@ -23,16 +22,6 @@ macro_rules! kinds {
 }
 
 kinds! {
-    ShardQuery:
-    Lookup Stat List ReadLink Extents Directory Versions VisitTransients VisitDirectories VisitFiles
-    VisitGarbage FilesOnDisk Usage Walk GetXattr ListXattrs Fsck Tree
-    FsckTrees TestLock Owners ListSorted VisitVersionDirectories Catalog VisitCatalogs VisitSnapshots
-    DescribeFrozen ListFrozen HeldSpace
-    Subdirectories ListImages HoldingFiles Settings Policies Forms QueuedVersions Schedule Uses
-    VisitFlashQueues FlashQueue
-}
-
-kinds! {
     CdcOperation:
     MakeDirectory RemoveDirectory Rename UndeleteDirectory Link SetAside
 }
@@ -41,12 +30,6 @@ kinds! {
     MetaRequest:
     Replicas Transfer Change Standing Barrier Pin Piece Unpin Restore Digest DigestOf Space
     Recovery Capture Refresh TrackChanges ChangesSince
-}
-
-kinds! {
-    BlockRequest:
-    Write Read Erase Check List Report Damaged Locate Describe StoreForwards ReadForwards
-    WriteMany ReadMany
 }
 
 impl ShardRequest {

@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::registry::TypedRequest;
 use crate::{DiskId, Epoch, NodeId, ShardId};
 
 /// Names one directory of one running kernel. A restart of the process keeps it. A copy of the
@@ -35,6 +36,10 @@ pub struct LocationClaim {
     pub has_bound_address: bool,
     /// The disks that it finds in their places.
     pub disks: Vec<DiskClaim>,
+}
+
+impl TypedRequest for LocationClaim {
+    type Reply = ClaimVerdicts;
 }
 
 /// A process asks to serve a disk.
@@ -108,4 +113,8 @@ pub struct ReviewProgress {
     pub disk_id: DiskId,
     pub began: Epoch,
     pub shards: Vec<ShardId>,
+}
+
+impl TypedRequest for ReviewProgress {
+    type Reply = ();
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::registry::TypedRequest;
 use crate::{BODY_BYTES_MAX, ClusterMap, DiskId, MapChanges, NodeId, QUOTAS_MAX};
 
 /// Most processes in a page. The kernel client refuses a full page (`kmod/codec/messages.h`).
@@ -30,6 +31,10 @@ pub enum MapPart {
         nodes: Vec<NodeId>,
         disks: Vec<DiskId>,
     },
+}
+
+impl TypedRequest for MapPart {
+    type Reply = MapChanges;
 }
 
 impl ClusterMap {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::conversion::{
     CONVERSION_PATH_BYTES_MAX, CONVERSIONS_MAX, ConversionPart, ConversionRequest, ConversionScope,
 };
+use crate::registry::TypedRequest;
 use crate::retention::{RetentionLocks, UnlockNotice};
 use crate::work::WorkKind;
 use crate::{IDENTITIES_MAX, InodeId, InvalidArgument, Refusal, Time};
@@ -115,6 +116,10 @@ pub enum SettingChange {
     },
     /// See [`RetentionLocks::unlock`].
     UnlockRetention(InodeId),
+}
+
+impl TypedRequest for SettingChange {
+    type Reply = ();
 }
 
 impl ClusterSettings {

@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::registry::TypedRequest;
 use crate::{DiskId, NodeId};
 
 /// Most troubles in one report, and of one witness.
@@ -70,4 +71,8 @@ pub struct ReportTroubles {
     /// A replica passes on the report of this witness, which cannot reach the receiver. The
     /// registry ignores this field from all other senders.
     pub witness: Option<Witness>,
+}
+
+impl TypedRequest for ReportTroubles {
+    type Reply = ();
 }

@@ -44,13 +44,9 @@ macro_rules! variants {
     };
 }
 
-/// Defines an enum with one variant for each request struct. The trait names the reply of each
-/// struct. The enum implements it too, with the enum of all replies.
+/// Defines an enum with one variant for each request struct, and the conversions into it.
 macro_rules! request_enum {
-    (
-        $(#[$doc:meta])* $enum:ident: $trait:ident -> $any_reply:ty;
-        $($kind:ident($request:ty) -> $reply:ty,)*
-    ) => {
+    ($(#[$doc:meta])* $enum:ident: $($kind:ident($request:ty),)*) => {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
         pub enum $enum {
@@ -62,19 +58,11 @@ macro_rules! request_enum {
 
         kinds!($enum: $($kind)*);
 
-        impl $trait for $enum {
-            type Reply = $any_reply;
-        }
-
         $(
             impl From<$request> for $enum {
                 fn from(request: $request) -> Self {
                     Self::$kind(request)
                 }
-            }
-
-            impl $trait for $request {
-                type Reply = $reply;
             }
         )*
     };

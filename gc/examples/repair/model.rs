@@ -9,7 +9,7 @@ use eggs_client::ClientError;
 use eggs_client::maintenance::Repaired;
 use eggs_gc::planning::{RepairTraffic, ShardAssignment, blocks_of};
 use eggs_gc::{RepairCluster, ShardReader};
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::shard::{ExtentPage, FilesOnDisk, InodePage, ListExtents, ShardQuery, ShardReply};
 use eggs_proto::{
     BlockId, BlockState, Checksum, ClusterMap, DiskId, DiskInfo, DiskState, Extent, ExtentBlock,
     ExtentBody, ExtentLayout, FailureDomainId, InodeId, InodeKind, NodeId, NodeInfo, ProcessRole,
@@ -235,15 +235,19 @@ pub struct ModelCollector<'a> {
 }
 
 impl ShardReader for ModelCollector<'_> {
-    async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError> {
+    async fn send_query(
+        &self,
+        shard: ShardId,
+        query: ShardQuery,
+    ) -> Result<ShardReply, ClientError> {
         let cluster = self.cluster;
         cluster.clock.until(cluster.clock.now() + REQUEST_US).await;
         Ok(match query {
-            ShardQuery::FilesOnDisk {
+            ShardQuery::FilesOnDisk(FilesOnDisk {
                 disk_id,
                 after,
                 limit,
-            } => {
+            }) => {
                 let mut index = cluster.index.borrow_mut();
                 let from = after.map_or(Bound::Unbounded, Bound::Excluded);
                 let mut files = index
@@ -251,19 +255,19 @@ impl ShardReader for ModelCollector<'_> {
                     .or_default()
                     .range((from, Bound::Unbounded));
                 let inodes = files.by_ref().take(limit as usize).copied().collect();
-                ShardReply::Inodes {
+                ShardReply::Inodes(InodePage {
                     inodes,
                     more: files.next().is_some(),
-                }
+                })
             }
-            ShardQuery::Extents { file, .. } => ShardReply::Extents {
+            ShardQuery::Extents(ListExtents { file, .. }) => ShardReply::Extents(ExtentPage {
                 extents: cluster.damaged_extents(file),
                 more: false,
                 content: eggs_proto::ContentStamp {
                     version: file,
                     size: 0,
                 },
-            },
+            }),
             other => panic!("the model has no answer to {other:?}"),
         })
     }

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use eggs_client::ClientError;
+use eggs_client::{ClientError, shard_reply};
 use eggs_proto::shard::{
-    FillFlashQueues, FlashQueuePage, JobProgress, QueueSelection, QueuedFile, SETTLED_ROWS_MAX,
-    SettleFlashQueues, ShardQuery,
+    FillFlashQueues, GetUsage, JobProgress, ListFlashQueue, QueueSelection, QueuedFile,
+    SETTLED_ROWS_MAX, SettleFlashQueues,
 };
 use eggs_proto::{AgePolicy, COLLECTION_QUEUES, FileTime, InodeId, Refusal, ShardId};
 
 use super::AgeingRound;
 use crate::planning::{DirectoryExpiry, DirectorySearch, ExpiryFacts, ExpiryIndex};
 use crate::repairer::AgeingCluster;
-use crate::shard_reader::{InodeList, read_usage, unexpected_reply};
+use crate::shard_reader::InodeList;
 
 /// Directories per query.
 const DIRECTORIES_PAGE: u32 = SETTLED_ROWS_MAX as u32;
@@ -52,7 +52,7 @@ impl<C: AgeingCluster> AgeingRound<'_, C> {
         };
         if self.cluster.map().level.permits(&COLLECTION_QUEUES) {
             self.fill_queues(shard).await?;
-            search.seen = Some(read_usage(self.cluster, shard).await?.changed);
+            search.seen = Some(self.cluster.query(shard, GetUsage).await?.changed);
             self.settle_grown_queues(&mut search, wanted).await?;
         }
         let all = match (search.seen, wanted) {
@@ -87,7 +87,7 @@ impl<C: AgeingCluster> AgeingRound<'_, C> {
         }
         loop {
             let reply = (self.cluster.change_shard(shard, FillFlashQueues.into())).await?;
-            let progress: JobProgress = reply.try_into().map_err(|_| unexpected_reply(shard))?;
+            let progress: JobProgress = shard_reply(shard, reply)?;
             if progress.finished {
                 return Ok(());
             }
@@ -154,9 +154,8 @@ impl<C: AgeingCluster> AgeingRound<'_, C> {
     ) -> Result<(), ClientError> {
         let (shard, mut after, mut limit) = (search.shard, None, FIRST_FILES_PAGE);
         while let Some(policy) = self.finite_policy(dir).await? {
-            let query = ShardQuery::FlashQueue { dir, after, limit };
-            let reply = self.cluster.query(shard, query).await?;
-            let page: FlashQueuePage = reply.try_into().map_err(|_| unexpected_reply(shard))?;
+            let query = ListFlashQueue { dir, after, limit };
+            let page = self.cluster.query(shard, query).await?;
             for queued in page.files {
                 let due = policy.due_at(queued.written);
                 if due.is_none_or(|due| due > self.now) {

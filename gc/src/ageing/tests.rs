@@ -5,8 +5,8 @@ use std::cell::RefCell;
 use eggs_client::ClientError;
 use eggs_client::maintenance::Repaired;
 use eggs_proto::shard::{
-    DirectoryCursor, QueuedFile, SetPolicy, SettleFlashQueues, ShardChange, ShardQuery, ShardReply,
-    WatchFiles,
+    DirectoryCursor, GetUsage, ListDirectory, ListFlashQueue, QueuedFile, SetPolicy,
+    SettleFlashQueues, ShardChange, ShardQuery, ShardReply, WatchFiles,
 };
 use eggs_proto::{
     AgePolicy, Attributes, DiskId, DiskState, Extent, FeatureLevel, InodeId, LevelRange, Policy,
@@ -20,7 +20,7 @@ use crate::position_file::PositionFile;
 use crate::quiet::QuietAnswers;
 use crate::repair_tests::run;
 use crate::repairer::{AgeingCluster, RepairCluster as _};
-use crate::shard_reader::{ShardReader as _, extent_at, unexpected_reply};
+use crate::shard_reader::{ShardReader as _, extent_at};
 use crate::testing::{ROOT, TestCluster};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -51,19 +51,12 @@ impl AgeingCluster for TestCluster {
         after: Option<DirectoryCursor>,
     ) -> Result<(Vec<Attributes>, Option<DirectoryCursor>), ClientError> {
         let (shard, limit) = (dir.shard(), 1000);
-        match self
-            .query(shard, ShardQuery::List { dir, after, limit })
-            .await?
-        {
-            ShardReply::Listing {
-                entries,
-                more: false,
-            } => {
-                let all = entries.iter().filter_map(|it| it.dentry.attributes);
-                Ok((all.collect(), None))
-            }
-            _other => Err(unexpected_reply(shard)),
-        }
+        let page = self
+            .query(shard, ListDirectory { dir, after, limit })
+            .await?;
+        assert!(!page.more);
+        let all = page.entries.iter().filter_map(|it| it.dentry.attributes);
+        Ok((all.collect(), None))
     }
 }
 
@@ -97,7 +90,8 @@ impl AgeingSite {
     /// Runs a round, and returns its first failure.
     fn try_round(&self) -> Option<String> {
         let (cluster, folder) = (&self.cluster, tempfile::tempdir().unwrap());
-        let Ok(ShardReply::Usage(usage)) = cluster.read(ShardId(0), &ShardQuery::Usage) else {
+        let Ok(ShardReply::Usage(usage)) = cluster.read(ShardId(0), &ShardQuery::Usage(GetUsage))
+        else {
             panic!("no counters");
         };
         cluster.map_mut().time = usage.now;
@@ -238,11 +232,15 @@ fn files_wait_for_room_and_get_another_look_after_a_new_block() {
 
     let is_queued = || {
         let (dir, after, limit) = (ROOT, None, 1);
-        let page = cluster.read(file.shard(), &ShardQuery::FlashQueue { dir, after, limit });
+        let page = cluster.read(
+            file.shard(),
+            &ShardQuery::FlashQueue(ListFlashQueue { dir, after, limit }),
+        );
         matches!(page, Ok(ShardReply::FlashQueue(page)) if !page.files.is_empty())
     };
     assert!(!is_queued());
-    let Ok(ShardReply::Usage(seen)) = cluster.read(file.shard(), &ShardQuery::Usage) else {
+    let Ok(ShardReply::Usage(seen)) = cluster.read(file.shard(), &ShardQuery::Usage(GetUsage))
+    else {
         panic!("no counters");
     };
     cluster.lose(cluster.blocks(file)[0].disk_id);

@@ -7,7 +7,7 @@
 //! directory, apart from names that a transaction had locked before.
 
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::shard::{ShardChange as C, Touched};
+use eggs_proto::shard::{ChangeRequest, ShardChange as C, Touched};
 use eggs_proto::{Refusal, ShardId};
 
 use crate::result::OpResult;
@@ -27,7 +27,7 @@ pub(crate) fn excluded_by(change: &C) -> Touched {
         | C::RemoveDirectory(_) => Touched::None,
         // These check delegations themselves.
         C::Delegate(_) | C::Delegation(_) => Touched::None,
-        other => other.footprint().touched,
+        other => other.footprint().touched(),
     }
 }
 

@@ -61,7 +61,7 @@ pub use operation::growth;
 pub use placement::weight::{DiskWatch, DiskWeight, DiskWeights};
 pub use prepare::{PrepareContext, prepare_command};
 pub use queries::snapshots::capture::{CaptureStates, answer_capture, has_expired_since};
-pub use query::{QueryContext, answer_query, needs_time};
+pub use query::{QueryContext, answer_query};
 pub use quota::{quota_charge, quota_charges, quota_rule};
 pub use retention::{deleted_snapshot, lock_demand};
 pub use settings::{is_in_snapshot, stored_settings};

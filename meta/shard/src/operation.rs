@@ -37,7 +37,7 @@ pub(crate) trait Operation: ChangeRequest {
 }
 
 macro_rules! dispatch {
-    ($($kind:ident($request:ty) -> $reply:ty,)*) => {
+    ($($kind:ident($request:ty),)*) => {
         /// Returns whether a change is refused while the disks for metadata are full.
         pub fn growth(change: &ShardChange) -> Growth {
             match change {

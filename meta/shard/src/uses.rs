@@ -1,11 +1,15 @@
 //! Which requests are uses of files, and which of those the records lack (ADR 133).
 
+use crate::query::{Query, QueryContext};
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::last_use::{USE_BATCH_MAX, UseRecord};
-use eggs_proto::shard::{ShardChange, ShardQuery as Q, ShardReply, ShardRequest, UseRecords};
-use eggs_proto::{InodeId, InvalidArgument, Refusal, ShardId, Time};
+use eggs_proto::shard::{
+    GetUses, QueryInput, QueryRequest, ShardChange, ShardReply, ShardRequest, UseRecords,
+    WalkedPath,
+};
+use eggs_proto::{InodeId, InvalidArgument, Refusal, ShardId};
 
-use crate::result::OpReply;
+use crate::result::OpResult;
 use crate::state::StateReader;
 
 /// Returns the subject for which a read of an inode counts, with its record. A frozen file counts
@@ -40,9 +44,9 @@ pub fn exposed_by(request: &ShardRequest) -> Vec<InodeId> {
     let subject = match request {
         ShardRequest::Lease(wanted) => Some(wanted.dir),
         ShardRequest::Leases(wanted) => return wanted.iter().map(|it| it.dir).collect(),
-        ShardRequest::Query { query, .. } => match query {
-            Q::List { .. } | Q::ListSorted(_) | Q::ListImages { .. } => query.subject(),
-            _of_one_inode => query.subject().filter(|it| is_file_or_catalog(*it)),
+        ShardRequest::Query { query, .. } => match query.footprint().input {
+            QueryInput::Listing(dir) => Some(dir),
+            of_one_inode => of_one_inode.subject().filter(|it| is_file_or_catalog(*it)),
         },
         ShardRequest::Change { .. }
         | ShardRequest::AwaitRecall(_)
@@ -57,7 +61,7 @@ pub fn exposed_by(request: &ShardRequest) -> Vec<InodeId> {
 pub fn found_by(reply: &ShardReply) -> impl Iterator<Item = InodeId> {
     let dentries = match reply {
         ShardReply::Dentry(dentry) => std::slice::from_ref(dentry),
-        ShardReply::Walked { dentries, .. } => dentries,
+        ShardReply::Walked(WalkedPath { dentries, .. }) => dentries,
         _without_names => &[],
     };
     let inodes = dentries.iter().map(|dentry| dentry.inode);
@@ -68,15 +72,17 @@ fn is_file_or_catalog(inode: InodeId) -> bool {
     !inode.is_directory() || inode.catalog_owner().is_some()
 }
 
-/// Answers `Uses`.
-pub(crate) fn answer(read: StateReader<'_>, subjects: &[InodeId], steady: Time) -> OpReply {
-    if subjects.len() > USE_BATCH_MAX {
-        return Err(Refusal::Invalid(InvalidArgument::List).into());
+impl Query for GetUses {
+    fn answer(&self, read: StateReader<'_>, context: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let subjects = &self.subjects;
+        if subjects.len() > USE_BATCH_MAX {
+            return Err(Refusal::Invalid(InvalidArgument::List).into());
+        }
+        let records = subjects.iter().map(|subject| read.use_record(*subject));
+        Ok(UseRecords {
+            steady: context.now,
+            restore: read.counters()?.restored_frozen_directory,
+            records: records.collect::<Result<_, _>>()?,
+        })
     }
-    let records = subjects.iter().map(|subject| read.use_record(*subject));
-    Ok(ShardReply::Uses(UseRecords {
-        steady,
-        restore: read.counters()?.restored_frozen_directory,
-        records: records.collect::<Result<_, _>>()?,
-    }))
 }

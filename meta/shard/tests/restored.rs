@@ -7,7 +7,7 @@ use eggs_machine::golden::load;
 use eggs_machine::{
     ApplyContext, MemoryStore, Outcome, RestoredRow, StateMachine, Store, StoreRead,
 };
-use eggs_proto::shard::{CreateFile, NewDentry, Replace, ShardQuery, ShardReply};
+use eggs_proto::shard::{CreateFile, ListDirectory, NewDentry, Replace, ShardQuery, ShardReply};
 use eggs_proto::{InodeId, Name, NewAttributes, Refusal, ShardId, Time, decode, encode};
 use eggs_shard::trees::pending_work;
 use eggs_shard::{QueryContext, ShardCommand, ShardMachine, answer_query, keys};
@@ -123,7 +123,7 @@ fn emptiness_is_detected_and_a_restored_shard_lists_the_same() {
             SHARD,
             store,
             &context,
-            &ShardQuery::List { dir, after, limit },
+            &ShardQuery::List(ListDirectory { dir, after, limit }),
         )
         .unwrap()
     };

@@ -110,7 +110,7 @@ async fn hang(
         let answer = answer.unwrap();
         let fine = matches!(
             answer,
-            Ok(BlockReply::Written { .. }) | Err(BlockRefusal::Damaged | BlockRefusal::NotFound)
+            Ok(BlockReply::Written(_)) | Err(BlockRefusal::Damaged | BlockRefusal::NotFound)
         );
         assert!(fine, "{answer:?}");
     }

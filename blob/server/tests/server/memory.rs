@@ -6,7 +6,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use eggs_block_store::{Disk, DiskOptions};
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
+use eggs_proto::block::{
+    BlockRefusal, BlockReply, BlockRequest, BlockResult, ReadBlock, WriteOrder,
+};
 use eggs_proto::{
     BlockFacts, BlockId, Checksum, DiskId, DiskKey, FailureDomainId, MessageKind, Statement,
     StorageClass, Time, decode, encode,
@@ -50,22 +52,22 @@ impl Asking {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
         let expiry = Time(since.as_millis() as u64).plus_ms(60_000);
         let capability = self.key.sign(Statement::MayWrite(expiry), &facts);
-        let request = BlockRequest::Write {
+        let request = BlockRequest::Write(WriteOrder {
             facts,
             expiry,
             capability,
-        };
+        });
         self.ask(request, self.block.clone()).await
     }
 
     async fn read(&self, number: u64) -> Result<BlockReply, BlockRefusal> {
-        let request = BlockRequest::Read {
+        let request = BlockRequest::Read(ReadBlock {
             disk_id: self.disk_id,
             block: BlockId(number << 8),
             page: 0,
             pages: (self.block.len() / 4096) as u32,
             checksum: None,
-        };
+        });
         self.ask(request, Bytes::new()).await
     }
 }

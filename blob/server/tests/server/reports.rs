@@ -3,7 +3,10 @@
 use std::os::unix::fs::FileExt as _;
 use std::time::{Duration, Instant};
 
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, DamagedBlock};
+use eggs_proto::block::{
+    BlockRefusal, BlockReply, BlockRequest, DamagedBlock, DamagedBlocks, ListDamagedBlocks,
+    ReportBlock,
+};
 use eggs_proto::{BlockId, InodeId};
 
 use crate::support::{BLOCK, Fixture, LONG, fixture};
@@ -13,20 +16,20 @@ fn content() -> Vec<u8> {
 }
 
 fn report(f: &Fixture, block: BlockId) -> BlockRequest {
-    BlockRequest::Report {
+    BlockRequest::Report(ReportBlock {
         disk_id: f.keys[0].0,
         block,
         file: InodeId::ROOT,
         offset: 8192,
-    }
+    })
 }
 
 async fn damaged(f: &Fixture) -> Vec<DamagedBlock> {
     // Asked of the other disk: the answer is for the whole process.
     let disk_id = f.keys[1].0;
-    let request = BlockRequest::Damaged { disk_id };
+    let request = BlockRequest::Damaged(ListDamagedBlocks { disk_id });
     match f.ask_as(&f.server, request, "").await {
-        Ok((BlockReply::Damaged { blocks }, _)) => blocks,
+        Ok((BlockReply::Damaged(DamagedBlocks { blocks }), _)) => blocks,
         other => panic!("{other:?}"),
     }
 }
@@ -102,7 +105,9 @@ async fn missing_block_is_listed_as_damaged_to_servers_only() {
     let blocks: Vec<_> = damaged(&f).await.iter().map(|told| told.block).collect();
     assert_eq!(blocks, [BlockId(99)]);
     let disk_id = f.keys[0].0;
-    let asked = f.ask(BlockRequest::Damaged { disk_id }, "").await;
+    let asked = f
+        .ask(BlockRequest::Damaged(ListDamagedBlocks { disk_id }), "")
+        .await;
     assert_eq!(asked, Err(BlockRefusal::Forbidden));
     f.finish().await;
 }

@@ -1,6 +1,9 @@
 //! A restricted client that knows the ids of all blocks.
 
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
+use eggs_proto::block::{
+    BlockRefusal, BlockReply, BlockRequest, CheckBlock, DescribeBlocks, EraseBlock, ListBlocks,
+    ListDamagedBlocks, LocateBlocks, ReadBlock, ReadForwards, StoreForwards,
+};
 use eggs_proto::{
     AccessRight, Checksum, ClientIdentity, IdentityRoot, InodeId, MacTag, RenewalRule, Time,
 };
@@ -26,13 +29,13 @@ fn thief() -> Client {
 }
 
 fn read_known(f: &Fixture, checksum: Checksum) -> BlockRequest {
-    BlockRequest::Read {
+    BlockRequest::Read(ReadBlock {
         disk_id: f.keys[0].0,
         block: BLOCK,
         page: 1,
         pages: 1,
         checksum: Some(checksum),
-    }
+    })
 }
 
 #[tokio::test]
@@ -46,26 +49,26 @@ async fn read_with_a_guessed_block_id_is_refused() {
     let (after, limit) = (None, 10);
     for request in [
         f.read(0, 0, 1),
-        BlockRequest::Check { disk_id, block },
-        BlockRequest::List {
+        BlockRequest::Check(CheckBlock { disk_id, block }),
+        BlockRequest::List(ListBlocks {
             disk_id,
             after,
             limit,
-        },
-        BlockRequest::Damaged { disk_id },
-        BlockRequest::Describe {
+        }),
+        BlockRequest::Damaged(ListDamagedBlocks { disk_id }),
+        BlockRequest::Describe(DescribeBlocks {
             disk_id,
             blocks: Vec::new(),
-        },
-        BlockRequest::StoreForwards {
+        }),
+        BlockRequest::StoreForwards(StoreForwards {
             disk_id,
             forwards: Vec::new(),
-        },
-        BlockRequest::ReadForwards { disk_id, from: 0 },
-        BlockRequest::Locate {
+        }),
+        BlockRequest::ReadForwards(ReadForwards { disk_id, from: 0 }),
+        BlockRequest::Locate(LocateBlocks {
             disk_id,
             blocks: Vec::new(),
-        },
+        }),
         read_known(&f, Checksum(checksum.0 ^ 1)),
         read_known(&f, Checksum(0)),
     ] {
@@ -74,7 +77,7 @@ async fn read_with_a_guessed_block_id_is_refused() {
         assert_eq!(answer, Err(BlockRefusal::Denied("thief".into())), "{text}");
     }
     let mut erase = f.erase(0, &bytes);
-    if let BlockRequest::Erase { capability, .. } = &mut erase {
+    if let BlockRequest::Erase(EraseBlock { capability, .. }) = &mut erase {
         *capability = MacTag([0; 16]);
     }
     let erased = f.ask_as(&thief, erase, "").await;
@@ -92,7 +95,7 @@ async fn read_with_the_block_checksum_is_allowed() {
     for _ in 0..2 {
         let read = f.ask_as(&thief, read_known(&f, checksum), "").await;
         let (reply, payload) = read.unwrap();
-        assert!(matches!(reply, BlockReply::Pages { .. }), "{reply:?}");
+        assert!(matches!(reply, BlockReply::Pages(_)), "{reply:?}");
         assert_eq!(payload, bytes[4096..8192]);
     }
     f.ask(f.erase(0, &bytes), "").await.unwrap();

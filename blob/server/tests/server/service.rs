@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
+use eggs_proto::block::{
+    BlockChecked, BlockErased, BlockPage, BlockRefusal, BlockReply, BlockRequest, BlockResult,
+    BlockWritten, CheckBlock, ListBlocks, PageChecksums, WriteOrder,
+};
 use eggs_proto::{
     BLOCK_BYTES_MAX, Checksum, DiskId, MacTag, MessageKind, Statement, decode, encode,
 };
@@ -22,7 +25,7 @@ async fn a_block_is_written_read_checked_listed_and_erased() {
     let key = &f.keys[1].1;
     let (written, _) = f.ask(f.write(1, &bytes), bytes.clone()).await.unwrap();
     let proof = key.sign(Statement::Written, &facts);
-    assert_eq!(written, BlockReply::Written { proof });
+    assert_eq!(written, BlockReply::Written(BlockWritten { proof }));
 
     let (pages, payload) = f.ask(f.read(1, 1, 2), "").await.unwrap();
     assert_eq!(payload, bytes[4096..3 * 4096]);
@@ -30,42 +33,45 @@ async fn a_block_is_written_read_checked_listed_and_erased() {
         Checksum::of_page(BLOCK, 1, &payload[..4096]),
         Checksum::of_page(BLOCK, 2, &payload[4096..]),
     ];
-    assert_eq!(pages, BlockReply::Pages { checksums });
+    assert_eq!(pages, BlockReply::Pages(PageChecksums { checksums }));
 
     let disk_id = facts.disk_id;
     let (checked, _) = f
         .ask(
-            BlockRequest::Check {
+            BlockRequest::Check(CheckBlock {
                 disk_id,
                 block: BLOCK,
-            },
+            }),
             "",
         )
         .await
         .unwrap();
     let (checksum, size) = (facts.checksum, facts.size);
-    assert_eq!(checked, BlockReply::Checked { checksum, size });
+    assert_eq!(
+        checked,
+        BlockReply::Checked(BlockChecked { checksum, size })
+    );
 
-    let list = BlockRequest::List {
+    let list = BlockRequest::List(ListBlocks {
         disk_id,
         after: None,
         limit: 10,
-    };
+    });
     let forbidden = f.ask(list.clone(), "").await;
     assert_eq!(forbidden, Err(BlockRefusal::Forbidden));
     let (listed, _) = f.ask_as(&f.server, list, "").await.unwrap();
     let blocks = vec![(BLOCK, size)];
     assert_eq!(
         listed,
-        BlockReply::Blocks {
+        BlockReply::Blocks(BlockPage {
             blocks,
             more: false
-        }
+        })
     );
 
     let (erased, _) = f.ask(f.erase(1, &bytes), "").await.unwrap();
     let proof = key.sign(Statement::Erased, &facts);
-    assert_eq!(erased, BlockReply::Erased { proof });
+    assert_eq!(erased, BlockReply::Erased(BlockErased { proof }));
     assert_eq!(
         f.ask(f.read(1, 0, 1), "").await,
         Err(BlockRefusal::NotFound)
@@ -91,7 +97,7 @@ async fn uncertified_requests_are_refused_without_effect() {
     let f = fixture();
     let bytes = content();
     let mut forged = f.write(0, &bytes);
-    if let BlockRequest::Write { capability, .. } = &mut forged {
+    if let BlockRequest::Write(WriteOrder { capability, .. }) = &mut forged {
         *capability = MacTag([1; 16]);
     }
     assert_eq!(
@@ -100,7 +106,7 @@ async fn uncertified_requests_are_refused_without_effect() {
     );
     // The capability of one disk, with the facts changed to name the other.
     let mut elsewhere = f.write(0, &bytes);
-    if let BlockRequest::Write { facts, .. } = &mut elsewhere {
+    if let BlockRequest::Write(WriteOrder { facts, .. }) = &mut elsewhere {
         facts.disk_id = f.keys[1].0;
     }
     assert_eq!(
@@ -111,10 +117,10 @@ async fn uncertified_requests_are_refused_without_effect() {
     assert_eq!(other, Err(BlockRefusal::BadPayload));
     let shorter = f.ask(f.write(0, &bytes), bytes[..4096].to_vec()).await;
     assert_eq!(shorter, Err(BlockRefusal::BadPayload));
-    let nowhere = BlockRequest::Check {
+    let nowhere = BlockRequest::Check(CheckBlock {
         disk_id: DiskId(7),
         block: BLOCK,
-    };
+    });
     assert_eq!(f.ask(nowhere, "").await, Err(BlockRefusal::WrongDisk));
     for disk in 0..2 {
         assert_eq!(
@@ -211,7 +217,7 @@ async fn large_reads_arrive_complete_despite_delays() {
             let (reply, read) = f.ask(f.read(0, page, pages), "").await.unwrap();
             let from = page as usize * 4096;
             assert!(read == bytes[from..from + pages as usize * 4096]);
-            let BlockReply::Pages { checksums } = reply else {
+            let BlockReply::Pages(PageChecksums { checksums }) = reply else {
                 panic!("{reply:?}");
             };
             let first = Checksum::of_page(BLOCK, page, &read[..4096]);

@@ -9,7 +9,9 @@ use bytes::Bytes;
 use eggs_blob_server::{BlockMetrics, BlockServer, DiskLimits, ServedDisks};
 use eggs_block_store::{Disk, DiskOptions};
 use eggs_obs::Metrics;
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
+use eggs_proto::block::{
+    BlockRefusal, BlockReply, BlockRequest, BlockResult, EraseBlock, ReadBlock, WriteOrder,
+};
 use eggs_proto::{
     AdmissionVerdict, BlockFacts, BlockId, Checksum, DiskId, DiskKey, FailureDomainId, MessageKind,
     Statement, StorageClass, Time, decode, encode,
@@ -127,32 +129,32 @@ impl Fixture {
 
     pub fn write(&self, disk: usize, bytes: &[u8]) -> BlockRequest {
         let (facts, expiry) = (self.facts(disk, bytes), now().plus_ms(60_000));
-        BlockRequest::Write {
+        BlockRequest::Write(WriteOrder {
             capability: self.keys[disk].1.sign(Statement::MayWrite(expiry), &facts),
             facts,
             expiry,
-        }
+        })
     }
 
     pub fn erase(&self, disk: usize, bytes: &[u8]) -> BlockRequest {
         let (facts, write_expiry) = (self.facts(disk, bytes), now().plus_ms(60_000));
-        BlockRequest::Erase {
+        BlockRequest::Erase(EraseBlock {
             capability: self.keys[disk]
                 .1
                 .sign(Statement::MayErase(write_expiry), &facts),
             facts,
             write_expiry,
-        }
+        })
     }
 
     pub fn read(&self, disk: usize, page: u32, pages: u32) -> BlockRequest {
-        BlockRequest::Read {
+        BlockRequest::Read(ReadBlock {
             disk_id: self.keys[disk].0,
             block: BLOCK,
             page,
             pages,
             checksum: None,
-        }
+        })
     }
 
     pub fn path(&self, disk: usize) -> &Path {

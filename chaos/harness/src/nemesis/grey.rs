@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use eggs_proto::ShardId;
-use eggs_proto::shard::{ShardQuery, Usage};
+use eggs_proto::shard::GetUsage;
 
 use super::context::NemesisContext;
 use super::packets::tell;
@@ -129,7 +129,7 @@ async fn hold_until_named(
 /// The workload uses only a few shards, and the victim may lead none of them.
 async fn reach_all_shards(context: &NemesisContext) -> Result<()> {
     let client = context.client.with_timeout(NOTICED);
-    let queries = ShardId::all().map(|shard| client.shard_query::<Usage>(shard, ShardQuery::Usage));
+    let queries = ShardId::all().map(|shard| client.shard_query(shard, GetUsage));
     futures::future::try_join_all(queries).await?;
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use eggs_proto::ShardId;
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::shard::{GetUsage, ShardReply};
 use serde_json::Value;
 
 use super::context::NemesisContext;
@@ -75,8 +75,8 @@ fn move_content(cluster: &TestCluster, scheme: &str, drained: &str) -> Result<()
 async fn garbage_is_erased(cluster: &TestCluster) -> Result<()> {
     let client = cluster.client().await?;
     for shard in ShardId::all() {
-        let usage = client.shard_query(shard, ShardQuery::Usage).await?;
-        let is_erased = matches!(&usage, ShardReply::Usage(usage) if usage.garbage_blocks == 0);
+        let usage = client.shard_query(shard, GetUsage).await?;
+        let is_erased = usage.garbage_blocks == 0;
         ensure!(is_erased, "shard {shard} has garbage: {usage:?}");
     }
     Ok(())

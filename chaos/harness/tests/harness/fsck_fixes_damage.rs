@@ -13,8 +13,8 @@ use eggs_client::Client;
 use eggs_harness::{ClusterOptions, ProgramOutput, SeededContent, TestCluster, until};
 use eggs_proto::fsck::{Finding, FindingCode, FixStep, ShardFix};
 use eggs_proto::shard::{
-    ChangeRequest, DetachDirectory, LockDentry, LockPurpose, ReleaseAction, ReleaseDentry,
-    ReportTrees, ShardChange, ShardQuery,
+    ChangeRequest, DetachDirectory, GetTreeTotals, LockDentry, LockPurpose, ReleaseAction,
+    ReleaseDentry, ReportTrees, ShardChange, ShardQuery,
 };
 use eggs_proto::tree::{TreeReport, TreeTotals};
 use eggs_proto::{AttributeChange, InodeId, InodeKind, Name, ShardId, Time, TransactionId};
@@ -319,7 +319,7 @@ fn fsck_finds_and_fixes_cross_shard_damage() -> Result<()> {
         anyhow::Ok(
             vandal
                 .client
-                .shard_query(dir.shard(), ShardQuery::Tree { dir })
+                .shard_query(dir.shard(), GetTreeTotals { dir })
                 .await?,
         )
     })?;

@@ -10,9 +10,9 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use eggs_client::{Client, ClientConfig, ClientError, FollowLast};
 use eggs_harness::{ClusterOptions, ExtraMount, SeededContent, TestCluster, until};
-use eggs_proto::block::{BlockReply, BlockRequest};
+use eggs_proto::block::{BlockReply, BlockRequest, CheckBlock, ReadBlock};
 use eggs_proto::registry::GetKeys;
-use eggs_proto::shard::{ShardQuery, ShardReply, UnlinkFile};
+use eggs_proto::shard::{ShardQuery, ShardReply, StatInode, UnlinkFile};
 use eggs_proto::{Checksum, ExtentBlock, ExtentBody, Name, Time, errno};
 use eggs_rpc::{CertifiedKey, Credentials, PeerRole};
 
@@ -176,11 +176,8 @@ async fn raw_requests(cluster: &TestCluster, credential: &Path) -> Result<()> {
     let found = operator.resolve("/payroll/file", FollowLast::No).await?;
     let (dir, file) = (found.parent, found.inode);
     for inode in [dir, file] {
-        let stat = ShardQuery::Stat { inode };
-        denied(
-            thief.shard_query::<ShardReply>(inode.shard(), stat).await,
-            "stat",
-        )?;
+        let stat = StatInode { inode };
+        denied(thief.shard_query(inode.shard(), stat).await, "stat")?;
     }
     denied(thief.extents(file).await, "extents")?;
     denied(thief.list(dir, None, 10).await, "list")?;
@@ -198,21 +195,21 @@ async fn raw_requests(cluster: &TestCluster, credential: &Path) -> Result<()> {
     let block = *blocks.context("a file of 300 kB has blocks")?;
     let (disk_id, name) = (block.disk_id, block.block);
     let (page, pages) = (0, 1);
-    let read = BlockRequest::Read {
+    let read = BlockRequest::Read(ReadBlock {
         disk_id,
         block: name,
         page,
         pages,
         checksum: None,
-    };
+    });
     denied(
         thief.block_request(disk_id, read, Bytes::new()).await,
         "a block",
     )?;
-    let check = BlockRequest::Check {
+    let check = BlockRequest::Check(CheckBlock {
         disk_id,
         block: name,
-    };
+    });
     denied(
         thief.block_request(disk_id, check, Bytes::new()).await,
         "its checksum",
@@ -232,7 +229,7 @@ async fn read_known(
     block: &ExtentBlock,
     checksum: Checksum,
 ) -> Result<(BlockReply, Bytes), ClientError> {
-    let request = BlockRequest::Read {
+    let request = ReadBlock {
         disk_id: block.disk_id,
         block: block.block,
         page: 0,

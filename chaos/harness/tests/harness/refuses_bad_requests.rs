@@ -8,11 +8,13 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use eggs_client::{Client, ClientError};
 use eggs_harness::{ClusterOptions, SeededContent, TestCluster};
-use eggs_proto::block::{BlockRefusal, BlockRequest, BlockResult};
+use eggs_proto::block::{
+    BlockRefusal, BlockRequest, BlockResult, EraseBlock, ReadBlock, WriteOrder,
+};
 use eggs_proto::shard::{
     AbortTransient, AddExtent, CertifyExtent, CreateTransient, DestroyTransient, KeepAlive,
-    LastContent, NewExtent, NewTransient, Publish, PublishTarget, QueryRoute, Replace, ShardCall,
-    ShardChange, ShardQuery, ShardReply, ShardRequest, UnlinkFile,
+    LastContent, LookupName, NewExtent, NewTransient, Publish, PublishTarget, QueryRoute, Replace,
+    ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest, StatInode, UnlinkFile,
 };
 use eggs_proto::{
     BlockFacts, CallError, CallResult, Checksum, Cookie, ExtentBody, ExtentLayout, InodeId, MacTag,
@@ -122,12 +124,10 @@ async fn transient_files(client: &Client) -> Result<()> {
     let stale = change(link(file, cookie)?.into()).await;
     ensure!(matches!(stale, Err(ClientError::Refused(_))), "{stale:?}");
     // Another shard's business.
-    let elsewhere = ShardQuery::Stat {
+    let elsewhere = StatInode {
         inode: InodeId::ROOT,
     };
-    let asked = client
-        .shard_query::<ShardReply>(ShardId(7), elsewhere)
-        .await;
+    let asked = client.shard_query(ShardId(7), elsewhere).await;
     refused(asked, &Refusal::WrongShard)?;
     let unlink = UnlinkFile::new(InodeId::ROOT, Name::new("file")?);
     let asked = client.shard_change(ShardId(9), unlink).await;
@@ -184,11 +184,11 @@ async fn capabilities(client: &Client) -> Result<()> {
         ExtentBody::Inline(_) | ExtentBody::Hole => None,
     });
     let facts = facts.context("a file of 300 kB has blocks")?;
-    let erase = BlockRequest::Erase {
+    let erase = BlockRequest::Erase(EraseBlock {
         facts,
         write_expiry: eggs_proto::Time(0),
         capability: MacTag([0; 16]),
-    };
+    });
     let refused_with = |result: Result<_, ClientError>, expected: BlockRefusal| match result {
         Err(ClientError::Block { refusal, .. }) if refusal == expected => Ok(()),
         Err(error) => Err(anyhow::anyhow!("{error:?} instead of {expected:?}")),
@@ -198,21 +198,21 @@ async fn capabilities(client: &Client) -> Result<()> {
         .block_request(facts.disk_id, erase, Bytes::new())
         .await;
     refused_with(answer, BlockRefusal::BadCapability)?;
-    let write = BlockRequest::Write {
+    let write = BlockRequest::Write(WriteOrder {
         facts,
         expiry: eggs_proto::Time(u64::MAX),
         capability: MacTag([0; 16]),
-    };
+    });
     let payload = Bytes::from(vec![0; facts.size as usize]);
     let answer = client.block_request(facts.disk_id, write, payload).await;
     refused_with(answer, BlockRefusal::BadCapability)?;
-    let read = BlockRequest::Read {
+    let read = BlockRequest::Read(ReadBlock {
         disk_id: facts.disk_id,
         block: facts.block,
         page: u32::MAX,
         pages: u32::MAX,
         checksum: None,
-    };
+    });
     let answer = client
         .block_request(facts.disk_id, read, Bytes::new())
         .await;
@@ -222,7 +222,7 @@ async fn capabilities(client: &Client) -> Result<()> {
 /// A lookup in root whose name is not one: an encoded name of the same length, overwritten.
 fn lookup_of(name: &[u8]) -> Result<Vec<u8>> {
     let valid = Name::new(vec![b'A'; name.len().clamp(1, 255)])?;
-    let query = ShardQuery::Lookup {
+    let query = LookupName {
         dir: InodeId::ROOT,
         name: valid,
     };

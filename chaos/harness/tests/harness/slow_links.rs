@@ -10,7 +10,7 @@ use eggs_harness::interpose::{Interposer, InterposerOptions};
 use eggs_harness::namespaces::{self, ClientHost, NetworkHub, PacketFault, PacketRule};
 use eggs_harness::{ClusterOptions, SeededContent, TestCluster, eventually, until};
 use eggs_proto::registry::{GetHealth, HealthFinding};
-use eggs_proto::shard::{ShardQuery, Usage};
+use eggs_proto::shard::{GetUsage, ShardQuery, Usage};
 use eggs_proto::{BlockState, ClusterMap, ExtentBody, GroupId, ShardId};
 use tokio::runtime::Runtime;
 
@@ -66,8 +66,7 @@ fn with_cut_to_shard1(sources: &[&str]) -> Result<()> {
                 [] => vec![rule(None, PacketFault::LostFromClients)],
                 some => Vec::from_iter(some.iter().map(|it| rule(Some((*it).into()), all))),
             })?;
-            let queries =
-                ShardId::all().map(|shard| client.shard_query::<Usage>(shard, ShardQuery::Usage));
+            let queries = ShardId::all().map(|shard| client.shard_query(shard, GetUsage));
             runtime.block_on(futures::future::try_join_all(queries))?;
             // Some of these get a shard that `shard1` leads.
             let paths = Vec::from_iter((0..32).map(|number| format!("/d{number}")));

@@ -5,7 +5,7 @@ use eggs_client::FollowLast;
 use eggs_harness::eventually;
 use eggs_proto::shard::{
     BeginSnapshot, EntryTarget, FreezeInodes, RecordEntries, RecordedEntry, ShardQuery,
-    SnapshotUpdate,
+    SnapshotUpdate, VisitSnapshots,
 };
 use eggs_proto::snapshot::{SnapshotOrigin, SnapshotRange};
 use eggs_proto::{Name, Refusal, ShardId};
@@ -50,7 +50,7 @@ fn each_snapshot_keeps_its_state_and_nothing_outlives_them() -> Result<()> {
     eventually(BOUND, || {
         let mut kept = Vec::new();
         for shard in ShardId::all() {
-            let page = client.shard_query(shard, ShardQuery::VisitSnapshots { after: None });
+            let page = client.shard_query(shard, VisitSnapshots { after: None });
             kept.extend::<Vec<SnapshotRange>>(runtime.block_on(page)?);
         }
         ensure!(kept.len() == 1, "{kept:?}");

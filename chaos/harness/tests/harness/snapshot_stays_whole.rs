@@ -11,7 +11,7 @@ use eggs_client::{Client, FollowLast};
 use eggs_harness::{
     ClusterOptions, ImpatientCollector, SeededContent, TestCluster, eventually, until,
 };
-use eggs_proto::shard::{BeginSnapshot, ShardQuery};
+use eggs_proto::shard::{BeginSnapshot, ShardQuery, VisitSnapshots};
 use eggs_proto::snapshot::{MerkleDigest, SnapshotInfo, SnapshotOrigin, SnapshotRange};
 use eggs_proto::{ExtentBlock, ExtentBody, InodeId, Name, ShardId};
 use tokio::runtime::Runtime;
@@ -120,7 +120,7 @@ impl SnapshotBench {
     fn parts(&self) -> Result<Vec<SnapshotRange>> {
         let mut all = Vec::new();
         for shard in ShardId::all() {
-            let query = ShardQuery::VisitSnapshots { after: None };
+            let query = VisitSnapshots { after: None };
             let page = self.client.shard_query(shard, query);
             all.extend::<Vec<SnapshotRange>>(self.runtime.block_on(page)?);
         }

@@ -9,7 +9,7 @@ use anyhow::{Result, bail, ensure};
 use bytes::Bytes;
 use eggs_client::{Client, ClientConfig, FollowLast};
 use eggs_harness::{ClusterOptions, TestCluster, until};
-use eggs_proto::shard::{QueryRoute, ShardCall, ShardQuery, ShardRequest};
+use eggs_proto::shard::{QueryRoute, ShardCall, ShardQuery, ShardRequest, StatInode};
 use eggs_proto::{MessageKind, NodeId, ProcessRole, encode};
 use futures::FutureExt as _;
 use futures::future::join_all;
@@ -87,7 +87,7 @@ async fn ask_unpaced(client: &Client) -> Result<()> {
     let inode = client.resolve("/", FollowLast::Yes).await?.inode;
     let call = ShardCall {
         shard: inode.shard(),
-        request: ShardRequest::query(QueryRoute::Leader, ShardQuery::Stat { inode }),
+        request: ShardRequest::query(QueryRoute::Leader, StatInode { inode }),
     };
     let Some(address) = client
         .cluster()

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use eggs_fixture::MemoryCluster;
 use eggs_machine::{Command, MemoryStore};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{GarbageBlock, PlacedBlock, ShardChange, ShardQuery, ShardReply, Usage};
+use eggs_proto::shard::{
+    GarbageBlock, GarbagePage, GetUsage, PlacedBlock, ShardChange, ShardQuery, ShardReply, Usage,
+    VisitGarbage,
+};
 use eggs_proto::{MacTag, Refusal, RequestId, ShardId, Statement, StorageClass};
 use eggs_shard::{ShardMachine, TABLES, invariants};
 
@@ -87,7 +90,7 @@ impl Cluster {
     }
 
     pub fn usage(&self) -> Usage {
-        match self.query(&ShardQuery::Usage) {
+        match self.query(&ShardQuery::Usage(GetUsage)) {
             Ok(ShardReply::Usage(usage)) => usage,
             other => panic!("{other:?}"),
         }
@@ -108,10 +111,10 @@ impl Cluster {
         loop {
             let after = garbage.last().map(|block: &GarbageBlock| block.facts.block);
             let limit = 4096;
-            match self.query(&ShardQuery::VisitGarbage { after, limit }) {
-                Ok(ShardReply::Garbage {
+            match self.query(&ShardQuery::VisitGarbage(VisitGarbage { after, limit })) {
+                Ok(ShardReply::Garbage(GarbagePage {
                     mut blocks, more, ..
-                }) => {
+                })) => {
                     garbage.append(&mut blocks);
                     if !more {
                         return garbage;

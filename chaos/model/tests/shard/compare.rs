@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use eggs_model::{BlockOwners, File, Mode, Model, ModelVersion, Piece};
 use eggs_proto::shard::{
-    DirectoryCursor, FileStage, NameScope, OldVersion, ShardQuery, ShardReply, SortedListing,
+    DescribeDirectory, DirectoryCursor, ExtentPage, FileStage, GetOwners, GetTreeTotals, InodePage,
+    ListDirectory, ListExtents, ListVersions, ListXattrs, ListingPage, LookupName, NameScope,
+    OldVersion, ReadLink, ShardQuery, ShardReply, SortedListing, StatInode, SymlinkTarget,
+    VersionPage, VisitFiles,
 };
 use eggs_proto::{Attributes, Extent, ExtentBody, InodeId, InodeKind, Name, Refusal, XattrName};
 
@@ -22,7 +25,7 @@ pub fn compare(cluster: &Cluster, model: &Model, dropped: &[InodeId]) {
         let mut old = directory.old.clone();
         old.sort();
         assert_eq!(old_versions(cluster, *id), old, "old versions in {id}");
-        match cluster.query(&ShardQuery::Directory { dir: *id }) {
+        match cluster.query(&ShardQuery::Directory(DescribeDirectory { dir: *id })) {
             Ok(ShardReply::Directory(info)) => {
                 assert_eq!(info.removed, directory.removed);
                 assert_eq!(info.attributes.size, directory.entries.len() as u64);
@@ -38,7 +41,7 @@ pub fn compare(cluster: &Cluster, model: &Model, dropped: &[InodeId]) {
         }
         for (name, inode) in &directory.entries {
             let name = name.clone();
-            match cluster.query(&ShardQuery::Lookup { dir: *id, name }) {
+            match cluster.query(&ShardQuery::Lookup(LookupName { dir: *id, name })) {
                 Ok(ShardReply::Dentry(dentry)) => assert_eq!(dentry.inode, *inode),
                 other => panic!("{other:?}"),
             }
@@ -70,7 +73,7 @@ pub fn compare(cluster: &Cluster, model: &Model, dropped: &[InodeId]) {
 }
 
 pub fn xattrs(cluster: &Cluster, inode: InodeId) -> BTreeMap<XattrName, Vec<u8>> {
-    match cluster.query(&ShardQuery::ListXattrs { inode }) {
+    match cluster.query(&ShardQuery::ListXattrs(ListXattrs { inode })) {
         Ok(ShardReply::Xattrs(all)) => all.into_iter().map(|one| (one.name, one.value)).collect(),
         other => panic!("{other:?}"),
     }
@@ -78,15 +81,15 @@ pub fn xattrs(cluster: &Cluster, inode: InodeId) -> BTreeMap<XattrName, Vec<u8>>
 
 /// Returns true if the shard keeps a file only for snapshots.
 pub fn is_held(cluster: &Cluster, file: InodeId) -> bool {
-    let owners = cluster.query(&ShardQuery::Owners { file });
+    let owners = cluster.query(&ShardQuery::Owners(GetOwners { file }));
     matches!(owners, Ok(ShardReply::Owners(owners)) if owners.stage == FileStage::Held)
 }
 
 /// Compares the totals of all directories. All reports must have arrived.
 pub fn compare_totals(cluster: &Cluster, model: &Model) {
     let (after, limit, mut owners) = (None, 4096, BlockOwners::default());
-    let listed = cluster.query(&ShardQuery::VisitFiles { after, limit });
-    let Ok(ShardReply::Inodes { inodes, .. }) = listed else {
+    let listed = cluster.query(&ShardQuery::VisitFiles(VisitFiles { after, limit }));
+    let Ok(ShardReply::Inodes(InodePage { inodes, .. })) = listed else {
         panic!("{listed:?}");
     };
     for file in inodes.into_iter().filter(|it| it.kind() == InodeKind::File) {
@@ -100,7 +103,9 @@ pub fn compare_totals(cluster: &Cluster, model: &Model) {
         }
     };
     for &dir in model.directories.keys() {
-        let found = cluster.query(&ShardQuery::Tree { dir }).unwrap();
+        let found = cluster
+            .query(&ShardQuery::Tree(GetTreeTotals { dir }))
+            .unwrap();
         let (full, old) = (model.totals(dir, &on_disks), model.old_versions_below(dir));
         let checked = owners.check_totals(found.try_into().unwrap(), full, &old);
         assert_eq!(checked, Ok(()), "below {dir}");
@@ -109,7 +114,7 @@ pub fn compare_totals(cluster: &Cluster, model: &Model) {
 
 pub fn stat(cluster: &Cluster, inode: InodeId) -> Result<Attributes, Refusal> {
     Ok(cluster
-        .query(&ShardQuery::Stat { inode })?
+        .query(&ShardQuery::Stat(StatInode { inode }))?
         .try_into()
         .unwrap())
 }
@@ -139,8 +144,8 @@ fn compare_file(cluster: &Cluster, inode: InodeId, file: &File) {
             assert_eq!(joined(pieces(cluster, inode)), joined(content.clone()));
         }
         File::Symlink(target) => {
-            let read = cluster.query(&ShardQuery::ReadLink { inode });
-            assert_eq!(read, Ok(ShardReply::Target(target.clone())));
+            let read = cluster.query(&ShardQuery::ReadLink(ReadLink { inode }));
+            assert_eq!(read, Ok(ShardReply::Target(SymlinkTarget(target.clone()))));
         }
     }
 }
@@ -151,11 +156,11 @@ pub fn list(cluster: &Cluster, dir: InodeId) -> BTreeMap<Name, InodeId> {
     let mut after = None;
     loop {
         let limit = 2;
-        let answer = cluster.query(&ShardQuery::List { dir, after, limit });
-        let Ok(ShardReply::Listing {
+        let answer = cluster.query(&ShardQuery::List(ListDirectory { dir, after, limit }));
+        let Ok(ShardReply::Listing(ListingPage {
             entries: page,
             more,
-        }) = answer
+        })) = answer
         else {
             panic!("{answer:?}");
         };
@@ -215,13 +220,13 @@ pub fn list_sorted(
 }
 
 pub fn versions(cluster: &Cluster, dir: InodeId) -> Result<Vec<OldVersion>, Refusal> {
-    let query = ShardQuery::Versions {
+    let query = ShardQuery::Versions(ListVersions {
         dir,
         after: None,
         limit: 4096,
-    };
+    });
     match cluster.query(&query)? {
-        ShardReply::Versions { versions, .. } => Ok(versions),
+        ShardReply::Versions(VersionPage { versions, .. }) => Ok(versions),
         other => panic!("{other:?}"),
     }
 }
@@ -241,9 +246,9 @@ fn old_versions(cluster: &Cluster, dir: InodeId) -> Vec<ModelVersion> {
 }
 
 pub fn extents(cluster: &Cluster, file: InodeId) -> Vec<Extent> {
-    let query = ShardQuery::current_extents(file, 0, 4096);
+    let query = ShardQuery::from(ListExtents::current(file, 0, 4096));
     match cluster.query(&query) {
-        Ok(ShardReply::Extents { extents, .. }) => extents,
+        Ok(ShardReply::Extents(ExtentPage { extents, .. })) => extents,
         other => panic!("{other:?}"),
     }
 }

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use eggs_model::{File, InodeCopy, Model, Piece};
-use eggs_proto::shard::{NameScope, ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    DescribeDirectory, DescribeFrozen, GetOwners, LookupName, NameScope, ReadLink, ShardQuery,
+    ShardReply, SymlinkTarget,
+};
 use eggs_proto::snapshot::{CATALOG_NAME, MerkleDigest, SnapshotId};
 use eggs_proto::{Attributes, Checksum, InodeId, Name, Refusal};
 
@@ -75,7 +78,7 @@ pub fn find_frozen(cluster: &Cluster, model: &Model, id: SnapshotId) -> BTreeMap
         if !source.is_directory() {
             continue;
         }
-        match cluster.query(&ShardQuery::Directory { dir: frozen }) {
+        match cluster.query(&ShardQuery::Directory(DescribeDirectory { dir: frozen })) {
             Ok(ShardReply::Directory(info)) => assert_eq!(info.parent, parent),
             other => panic!("{other:?}"),
         }
@@ -94,7 +97,7 @@ pub fn find_frozen(cluster: &Cluster, model: &Model, id: SnapshotId) -> BTreeMap
 
 fn lookup(cluster: &Cluster, dir: InodeId, name: &Name) -> Result<InodeId, Refusal> {
     let name = name.clone();
-    match cluster.query(&ShardQuery::Lookup { dir, name })? {
+    match cluster.query(&ShardQuery::Lookup(LookupName { dir, name }))? {
         ShardReply::Dentry(dentry) => Ok(dentry.inode),
         other => panic!("{other:?}"),
     }
@@ -121,17 +124,17 @@ fn compare_inode(cluster: &Cluster, inode: InodeId, copy: &InodeCopy, facts: &Cu
     match &copy.file {
         None => {}
         Some(File::Symlink(target)) => {
-            let read = cluster.query(&ShardQuery::ReadLink { inode });
-            assert_eq!(read, Ok(ShardReply::Target(target.clone())));
+            let read = cluster.query(&ShardQuery::ReadLink(ReadLink { inode }));
+            assert_eq!(read, Ok(ShardReply::Target(SymlinkTarget(target.clone()))));
         }
         Some(File::Published(content) | File::Transient { content, .. }) => {
             let stored = pieces(cluster, inode);
             assert_eq!(stored.iter().map(Piece::size).sum::<u64>(), size);
             compare_content(&stored, content, facts.intact_bytes);
-            let owners = cluster.query(&ShardQuery::Owners { file: inode });
+            let owners = cluster.query(&ShardQuery::Owners(GetOwners { file: inode }));
             assert!(owners.is_ok(), "the content of {inode} expires");
             let inodes = vec![inode];
-            match cluster.query(&ShardQuery::DescribeFrozen { inodes }) {
+            match cluster.query(&ShardQuery::DescribeFrozen(DescribeFrozen { inodes })) {
                 Ok(ShardReply::FrozenInodes(all)) => {
                     assert_eq!(all[0].source, facts.attributes.inode);
                     assert!(all[0].digest.is_none_or(|digest| facts.may_have(digest)));

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks, ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    LockKind, LockRange, LockSpace, SetLocks, ShardQuery, ShardReply, TestLock,
+};
 use eggs_proto::{InodeId, InodeKind, LOCK_LEASE_MS, Refusal, Time};
 use proptest::prelude::{any, prop, proptest};
 
@@ -91,7 +93,7 @@ proptest! {
             let set = SetLocks { file, client, continues, locks };
             let answer = cluster.change(set.clone());
             if let ([wanted], Ok(_)) = (set.locks.as_slice(), &answer) {
-                let test = ShardQuery::TestLock { file, client, wanted: *wanted };
+                let test = ShardQuery::TestLock(TestLock { file, client, wanted: *wanted });
                 assert_eq!(cluster.query(&test), answer);
             }
             granted.check(set, answer, cluster.now);

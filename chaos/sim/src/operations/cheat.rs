@@ -3,7 +3,7 @@
 use eggs_proto::shard::{
     AbortForeign, AbortTransient, AddInline, AdvanceTime, CertifyExtent, CreateTransient,
     KeepAlive, NewTransient, RemoveDirectory, SetAttributes, ShardChange as C, ShardQuery,
-    ShardReply,
+    ShardReply, StatInode,
 };
 use eggs_proto::{AttributeChange, Cookie, InodeId, NewAttributes};
 
@@ -56,7 +56,7 @@ impl Act {
         if other.shard() == dir.shard() {
             return;
         }
-        let query = ShardQuery::Stat { inode: other };
+        let query = ShardQuery::Stat(StatInode { inode: other });
         let deadline_us = self.deadline_us;
         let answer = self.client.query(dir.shard(), query, deadline_us).await;
         if let Ok(reply) = answer {

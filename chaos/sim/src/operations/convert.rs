@@ -2,8 +2,8 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    CommitContent, ContentChange, ConvertExtent, KeepOld, LastContent, NewContent, ShardQuery,
-    ShardReply,
+    CommitContent, ContentChange, ConvertExtent, ExtentPage, KeepOld, LastContent, ListExtents,
+    NewContent, ShardQuery, ShardReply,
 };
 use eggs_proto::{ExtentBody, InodeId, QuotaRule};
 
@@ -15,8 +15,9 @@ use crate::random::Random;
 impl Act {
     pub(super) async fn convert(&self, random: &mut Random) -> Outcome<()> {
         let (place, file) = self.file_with_blocks(random)?;
-        let query = ShardQuery::current_extents(file, 0, 100);
-        let ShardReply::Extents { mut extents, .. } = self.query(file, query).await? else {
+        let query = ShardQuery::from(ListExtents::current(file, 0, 100));
+        let ShardReply::Extents(ExtentPage { mut extents, .. }) = self.query(file, query).await?
+        else {
             return Ok(());
         };
         extents.retain(|extent| matches!(extent.body, ExtentBody::Blocks { .. }));

@@ -8,8 +8,8 @@ use std::task::Poll;
 
 use eggs_proto::Refusal;
 use eggs_proto::shard::{
-    DraftAccess, DraftEnding, DraftTerms, EndDraft, RecallRequest, RenewDraft, SaveDraft,
-    ShardQuery, ShardReply, ShardRequest,
+    DraftAccess, DraftEnding, DraftTerms, EndDraft, LookupName, RecallRequest, RenewDraft,
+    SaveDraft, ShardQuery, ShardReply, ShardRequest, StatInode,
 };
 
 use super::edits::EditedFile;
@@ -136,8 +136,14 @@ impl Act {
             self.client.sim.sleep_us(random.below(500_000)).await;
             let (dir, name) = (terms.place.dir, terms.place.name.clone());
             let _any_answer = match terms.replaces {
-                Some(inode) => self.query(inode, ShardQuery::Stat { inode }).await,
-                None => self.query(dir, ShardQuery::Lookup { dir, name }).await,
+                Some(inode) => {
+                    self.query(inode, ShardQuery::Stat(StatInode { inode }))
+                        .await
+                }
+                None => {
+                    self.query(dir, ShardQuery::Lookup(LookupName { dir, name }))
+                        .await
+                }
             };
         }
     }

@@ -2,8 +2,9 @@
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, LastContent, LockKind,
-    LockRange, LockSpace, NewContent, PageEdit, SetLocks, ShardQuery, ShardReply,
+    CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, LastContent, ListExtents,
+    LockKind, LockRange, LockSpace, NewContent, PageEdit, SetLocks, ShardQuery, ShardReply,
+    StatInode,
 };
 use eggs_proto::{ContentStamp, InodeId, InodeKind, PAGE_BYTES, QuotaRule, Refusal};
 
@@ -28,7 +29,9 @@ impl Act {
 
     pub(super) async fn edit(&self, random: &mut Random) -> Outcome<()> {
         let (place, file) = self.known_file(random)?;
-        let stat = self.query(file, ShardQuery::Stat { inode: file }).await?;
+        let stat = self
+            .query(file, ShardQuery::Stat(StatInode { inode: file }))
+            .await?;
         let ShardReply::Attributes(attributes) = stat else {
             return Ok(());
         };
@@ -45,13 +48,13 @@ impl Act {
         if random.permille(300) {
             let version = Some(first.version);
             let (offset, limit, cookie) = (0, 100, None);
-            let extents = ShardQuery::Extents {
+            let extents = ShardQuery::Extents(ListExtents {
                 file,
                 offset,
                 limit,
                 cookie,
                 version,
-            };
+            });
             self.query(file, extents).await?;
         }
         Ok(())

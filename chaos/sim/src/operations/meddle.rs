@@ -2,8 +2,9 @@
 //! check it again.
 
 use eggs_proto::shard::{
-    DestroyTransient, ErasedBlock, GarbageErased, RemoveDirectory, ShardChange as C, ShardQuery,
-    ShardReply,
+    DestroyTransient, ErasedBlock, GarbageErased, GarbagePage, InodePage, RemoveDirectory,
+    ShardChange as C, ShardQuery, ShardReply, TransientPage, VisitFiles, VisitGarbage,
+    VisitTransients,
 };
 use eggs_proto::{BlockId, InodeId, MacTag};
 
@@ -36,19 +37,19 @@ impl Act {
     async fn some_file(&self, dir: InodeId, random: &mut Random) -> Outcome<InodeId> {
         let limit = 100;
         let query = if random.permille(700) {
-            ShardQuery::VisitTransients { after: None, limit }
+            ShardQuery::VisitTransients(VisitTransients { after: None, limit })
         } else {
-            ShardQuery::VisitFiles { after: None, limit }
+            ShardQuery::VisitFiles(VisitFiles { after: None, limit })
         };
         let reply = self
             .client
             .query(dir.shard(), query, self.deadline_us)
             .await?;
         let files: Vec<InodeId> = match reply {
-            ShardReply::Transients { transients, .. } => {
+            ShardReply::Transients(TransientPage { transients, .. }) => {
                 transients.iter().map(|info| info.file).collect()
             }
-            ShardReply::Inodes { inodes, .. } => inodes,
+            ShardReply::Inodes(InodePage { inodes, .. }) => inodes,
             _ => Vec::new(),
         };
         let missing = InodeId::new(eggs_proto::InodeKind::File, dir.shard(), 1 << 40);
@@ -56,16 +57,16 @@ impl Act {
     }
 
     async fn some_garbage(&self, dir: InodeId) -> Outcome<BlockId> {
-        let query = ShardQuery::VisitGarbage {
+        let query = ShardQuery::VisitGarbage(VisitGarbage {
             after: None,
             limit: 1,
-        };
+        });
         let reply = self
             .client
             .query(dir.shard(), query, self.deadline_us)
             .await?;
         match reply {
-            ShardReply::Garbage { blocks, .. } => {
+            ShardReply::Garbage(GarbagePage { blocks, .. }) => {
                 let first = blocks.first().map(|block| block.facts.block);
                 Ok(first.unwrap_or(BlockId::new(dir.shard(), 1)))
             }

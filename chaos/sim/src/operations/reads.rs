@@ -1,10 +1,11 @@
 //! Operations that only read.
 
-use eggs_proto::block::{BlockReply, BlockRequest};
+use eggs_proto::block::{BlockChecked, BlockReply, BlockRequest, CheckBlock};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    DirectoryCursor, HashRange, LeaseDetail, LeaseRequest, RecallRequest, ShardQuery, ShardReply,
-    ShardRequest,
+    DirectoryCursor, ExtentPage, HashRange, LeaseDetail, LeaseRequest, ListDirectory, ListExtents,
+    ListingPage, LookupName, RecallRequest, ShardQuery, ShardReply, ShardRequest, StatInode,
+    WalkPath,
 };
 use eggs_proto::{
     BlockState, ExtentBlock, ExtentBody, GroupId, InodeId, LEASE_MS, NameHash, ShardId,
@@ -26,10 +27,14 @@ impl Act {
             return self.walk(entry).await;
         }
         let (dir, name) = (entry.dir, entry.name);
-        match self.query(dir, ShardQuery::Lookup { dir, name }).await? {
+        match self
+            .query(dir, ShardQuery::Lookup(LookupName { dir, name }))
+            .await?
+        {
             ShardReply::Dentry(dentry) => {
                 let inode = dentry.inode;
-                self.query(inode, ShardQuery::Stat { inode }).await?;
+                self.query(inode, ShardQuery::Stat(StatInode { inode }))
+                    .await?;
                 Ok(())
             }
             _ => Ok(()),
@@ -51,7 +56,8 @@ impl Act {
             }
             (dir, names)
         });
-        self.query(dir, ShardQuery::Walk { dir, names }).await?;
+        self.query(dir, ShardQuery::Walk(WalkPath { dir, names }))
+            .await?;
         Ok(())
     }
 
@@ -60,8 +66,9 @@ impl Act {
         let limit = random.between(1, 5) as u32;
         let mut after = None;
         loop {
-            let query = ShardQuery::List { dir, after, limit };
-            let ShardReply::Listing { entries, more } = self.query(dir, query).await? else {
+            let query = ShardQuery::List(ListDirectory { dir, after, limit });
+            let ShardReply::Listing(ListingPage { entries, more }) = self.query(dir, query).await?
+            else {
                 return Ok(());
             };
             after = entries.last().map(|entry| DirectoryCursor {
@@ -117,7 +124,10 @@ impl Act {
             }
             told.extend(lease.names.into_range());
             let inode = dir.to_catalog();
-            let catalog = self.query(dir, ShardQuery::Stat { inode }).await.ok();
+            let catalog = self
+                .query(dir, ShardQuery::Stat(StatInode { inode }))
+                .await
+                .ok();
             let mut last_us = asked_us + u64::from(lease.ms) * 1000 - 1;
             let is_long = u64::from(lease.ms) > LEASE_MS;
             // Few long leases would meet a new leader by chance.
@@ -205,7 +215,9 @@ impl Act {
     pub(super) async fn read(&self, random: &mut Random) -> Outcome<()> {
         let entry = self.known_entry(random, |inode| !inode.is_directory());
         let (dir, name) = (entry.dir, entry.name);
-        let reply = self.query(dir, ShardQuery::Lookup { dir, name }).await?;
+        let reply = self
+            .query(dir, ShardQuery::Lookup(LookupName { dir, name }))
+            .await?;
         let ShardReply::Dentry(dentry) = reply else {
             return Ok(());
         };
@@ -214,8 +226,8 @@ impl Act {
 
     /// Reads a file: its extents, then enough blocks of each.
     pub(super) async fn read_file(&self, file: InodeId) -> Outcome<()> {
-        let query = ShardQuery::current_extents(file, 0, 100);
-        let ShardReply::Extents { extents, .. } = self.query(file, query).await? else {
+        let query = ShardQuery::from(ListExtents::current(file, 0, 100));
+        let ShardReply::Extents(ExtentPage { extents, .. }) = self.query(file, query).await? else {
             return Ok(());
         };
         for extent in extents {
@@ -234,9 +246,11 @@ impl Act {
             .filter(|block| block.state == BlockState::Stored)
         {
             let (disk_id, id) = (block.disk_id, block.block);
-            let request = BlockRequest::Check { disk_id, block: id };
+            let request = BlockRequest::Check(CheckBlock { disk_id, block: id });
             match self.client.block(disk_id, request).await {
-                Ok(BlockReply::Checked { checksum, .. }) if checksum == block.checksum => {
+                Ok(BlockReply::Checked(BlockChecked { checksum, .. }))
+                    if checksum == block.checksum =>
+                {
                     found += 1;
                 }
                 Ok(other) => self.client.sim.with(|world| {

@@ -1,6 +1,6 @@
 //! A scrub of one file: what disks have lost is made again, and now and then a block that is fine.
 
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::shard::{ExtentPage, ListExtents, ShardQuery, ShardReply};
 use eggs_proto::{BlockState, ExtentBlock, ExtentBody, REPAIR_BLOCKS_MAX};
 
 use super::Act;
@@ -16,12 +16,12 @@ impl Act {
         let Some(file) = known else {
             return Ok(());
         };
-        let query = ShardQuery::current_extents(file, 0, 100);
+        let query = ShardQuery::from(ListExtents::current(file, 0, 100));
         let reply = self
             .client
             .query(file.shard(), query, self.deadline_us)
             .await?;
-        let ShardReply::Extents { extents, .. } = reply else {
+        let ShardReply::Extents(ExtentPage { extents, .. }) = reply else {
             return Err(Failure::TooLate);
         };
         for extent in &extents {

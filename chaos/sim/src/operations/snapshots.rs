@@ -4,8 +4,8 @@ use std::cell::{Cell, RefCell};
 
 use eggs_client::snapshot::{CaptureTarget, SnapshotProgress, record_tree};
 use eggs_proto::shard::{
-    BeginSnapshot, CaptureQuery, CaptureReply, SetAttributes, ShardChange, ShardQuery, ShardReply,
-    SnapshotUpdate, UpdateSnapshot,
+    BeginSnapshot, CaptureQuery, CaptureReply, ListDirectory, ListingPage, LookupName,
+    SetAttributes, ShardChange, ShardQuery, ShardReply, SnapshotUpdate, UpdateSnapshot,
 };
 use eggs_proto::snapshot::{CATALOG_NAME, RECORDING_MS, SnapshotId, SnapshotOrigin};
 use eggs_proto::{AttributeChange, InodeId, InodeKind, Name, ShardId};
@@ -85,15 +85,17 @@ impl Act {
         let known = (self.client.sim).with(|world| world.oracle.published_snapshots());
         let dir = random.pick(&known).map_or(InodeId::ROOT, |id| id.tree);
         let name = Name::new(CATALOG_NAME).expect("this is a good name");
-        let reply = self.query(dir, ShardQuery::Lookup { dir, name }).await?;
+        let reply = self
+            .query(dir, ShardQuery::Lookup(LookupName { dir, name }))
+            .await?;
         let ShardReply::Dentry(catalog) = reply else {
             return Err(Failure::TooLate);
         };
         let mut inode = catalog.inode;
         while inode.is_directory() {
             let (dir, after, limit) = (inode, None, random.between(1, 10) as u32);
-            let reply = self.query(dir, ShardQuery::List { dir, after, limit });
-            let ShardReply::Listing { entries, .. } = reply.await? else {
+            let reply = self.query(dir, ShardQuery::List(ListDirectory { dir, after, limit }));
+            let ShardReply::Listing(ListingPage { entries, .. }) = reply.await? else {
                 return Err(Failure::TooLate);
             };
             let Some(entry) = random.pick(&entries) else {

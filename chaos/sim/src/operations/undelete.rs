@@ -2,7 +2,7 @@
 
 use eggs_proto::LIST_ENTRIES_MAX;
 use eggs_proto::cdc::{CdcOperation, EntryName};
-use eggs_proto::shard::{Replace, ShardQuery, ShardReply, UndeleteFile};
+use eggs_proto::shard::{ListVersions, Replace, ShardQuery, ShardReply, UndeleteFile, VersionPage};
 
 use super::{Act, any_name};
 use crate::client::Outcome;
@@ -11,14 +11,14 @@ use crate::random::Random;
 impl Act {
     pub(super) async fn undelete(&self, random: &mut Random) -> Outcome<()> {
         let dir = self.directory(random);
-        let query = ShardQuery::Versions {
+        let query = ShardQuery::Versions(ListVersions {
             dir,
             after: None,
             limit: LIST_ENTRIES_MAX,
-        };
+        });
         let deadline_us = self.deadline_us;
         let reply = self.client.query(dir.shard(), query, deadline_us).await?;
-        let ShardReply::Versions { versions, .. } = reply else {
+        let ShardReply::Versions(VersionPage { versions, .. }) = reply else {
             return Ok(());
         };
         let owned = versions.into_iter();

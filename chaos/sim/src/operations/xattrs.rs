@@ -1,6 +1,6 @@
 //! Extended attributes.
 
-use eggs_proto::shard::{RemoveXattr, SetXattr, ShardChange, ShardQuery};
+use eggs_proto::shard::{GetXattr, ListXattrs, RemoveXattr, SetXattr, ShardChange, ShardQuery};
 use eggs_proto::{InodeId, XATTR_VALUE_BYTES_MAX, XattrMode, XattrName};
 
 use super::Act;
@@ -26,12 +26,12 @@ impl Act {
         }
         let change = match random.below(10) {
             0 | 1 => {
-                let query = ShardQuery::ListXattrs { inode };
+                let query = ShardQuery::ListXattrs(ListXattrs { inode });
                 self.client.query(shard, query, deadline_us).await?;
                 return Ok(());
             }
             2 | 3 => {
-                let query = ShardQuery::GetXattr { inode, name };
+                let query = ShardQuery::GetXattr(GetXattr { inode, name });
                 self.client.query(shard, query, deadline_us).await?;
                 return Ok(());
             }

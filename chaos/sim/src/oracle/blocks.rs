@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_model::BlockOwners;
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    ExtentPage, GarbagePage, InodePage, ListExtents, ShardQuery, ShardReply, VisitFiles,
+    VisitGarbage,
+};
 use eggs_proto::{
     BlockFacts, BlockId, BlockState, DiskId, ExtentBlock, ExtentBody, ExtentLayout, InodeId,
     ShardId,
@@ -59,8 +62,9 @@ impl World {
             let mut after = None;
             loop {
                 let limit = 1000;
-                let query = ShardQuery::VisitFiles { after, limit };
-                let Ok(ShardReply::Inodes { inodes, more }) = self.look(shard, &query) else {
+                let query = ShardQuery::VisitFiles(VisitFiles { after, limit });
+                let Ok(ShardReply::Inodes(InodePage { inodes, more })) = self.look(shard, &query)
+                else {
                     break;
                 };
                 after = inodes.last().copied();
@@ -76,11 +80,12 @@ impl World {
     }
 
     fn gather_garbage(&mut self, shard: ShardId, blocks: &mut Blocks) {
-        let query = ShardQuery::VisitGarbage {
+        let query = ShardQuery::VisitGarbage(VisitGarbage {
             after: None,
             limit: eggs_proto::LIST_ENTRIES_MAX,
-        };
-        if let Ok(ShardReply::Garbage { blocks: found, .. }) = self.look(shard, &query) {
+        });
+        if let Ok(ShardReply::Garbage(GarbagePage { blocks: found, .. })) = self.look(shard, &query)
+        {
             for block in found {
                 blocks.known.insert(block.facts.block);
                 if self.is_dead(block.facts.disk_id) {
@@ -97,8 +102,8 @@ impl World {
     }
 
     fn gather_file(&mut self, shard: ShardId, file: InodeId, blocks: &mut Blocks) {
-        let query = ShardQuery::current_extents(file, 0, 1000);
-        let Ok(ShardReply::Extents { extents, .. }) = self.look(shard, &query) else {
+        let query = ShardQuery::from(ListExtents::current(file, 0, 1000));
+        let Ok(ShardReply::Extents(ExtentPage { extents, .. })) = self.look(shard, &query) else {
             return;
         };
         blocks.owners.add_file(file, &extents);

@@ -4,7 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{DirectoryCursor, ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    DescribeDirectory, DirectoryCursor, InodePage, ListDirectory, ListVersions, ListXattrs,
+    ListingPage, LookupName, ShardQuery, ShardReply, StatInode, TransientPage, VersionPage,
+    VisitDirectories, VisitFiles, VisitTransients,
+};
 use eggs_proto::{GroupId, InodeId, Refusal, ShardId, Time};
 use eggs_shard::{QueryContext, invariants};
 
@@ -93,7 +97,7 @@ impl World {
             .collect();
         for dir in dirs {
             self.check_directory(dir);
-            let _ = self.look(shard, &ShardQuery::Directory { dir }); // its policies
+            let _ = self.look(shard, &ShardQuery::Directory(DescribeDirectory { dir })); // its policies
         }
         let some = self.oracle.xattrs.keys();
         let some: Vec<InodeId> = some
@@ -101,7 +105,7 @@ impl World {
             .copied()
             .collect();
         for inode in some {
-            let listed = self.look(shard, &ShardQuery::ListXattrs { inode });
+            let listed = self.look(shard, &ShardQuery::ListXattrs(ListXattrs { inode }));
             let named = self.oracle.names.place(inode).is_some();
             if named && let Err(refusal) = listed {
                 self.violate(|| format!("extended attributes of {inode}: {refusal}"));
@@ -144,13 +148,13 @@ impl World {
     pub(super) fn check_directory(&mut self, dir: InodeId) {
         let mut after = None;
         loop {
-            let query = ShardQuery::List {
+            let query = ShardQuery::List(ListDirectory {
                 dir,
                 after,
                 limit: PAGE,
-            };
+            });
             match self.look(dir.shard(), &query) {
-                Ok(ShardReply::Listing { entries, more }) => {
+                Ok(ShardReply::Listing(ListingPage { entries, more })) => {
                     after = entries.last().map(|entry| DirectoryCursor {
                         hash: entry.hash,
                         name: Some(entry.name.clone()),
@@ -170,10 +174,10 @@ impl World {
             .flatten()
             .collect();
         for name in names {
-            let query = ShardQuery::Lookup {
+            let query = ShardQuery::Lookup(LookupName {
                 dir,
                 name: name.clone(),
-            };
+            });
             let answer = self.look(dir.shard(), &query);
             let entry = EntryName { dir, name };
             if answer == Err(Refusal::Locked) && !self.oracle.is_busy(&entry) {
@@ -227,10 +231,10 @@ impl World {
                 };
                 let locked = self.look(
                     dir.shard(),
-                    &ShardQuery::Lookup {
+                    &ShardQuery::Lookup(LookupName {
                         dir,
                         name: name.clone(),
-                    },
+                    }),
                 );
                 if locked == Err(Refusal::Locked) {
                     self.violate(|| format!("{name} in {dir} is locked for ever"));
@@ -259,7 +263,10 @@ impl World {
             self.violate(|| format!("the coordinator knows {parents:?} and not {expected:?}"));
         }
         for (dir, parent) in expected {
-            match self.look(dir.shard(), &ShardQuery::Directory { dir }) {
+            match self.look(
+                dir.shard(),
+                &ShardQuery::Directory(DescribeDirectory { dir }),
+            ) {
                 Ok(ShardReply::Directory(info)) if info.parent == parent && !info.removed => {}
                 other => self.violate(|| format!("{dir} in {parent} is {other:?}")),
             }
@@ -277,8 +284,8 @@ impl World {
         let mut leaving = BTreeSet::new();
         for shard in shards {
             let (after, limit) = (None, eggs_proto::LIST_ENTRIES_MAX);
-            let query = ShardQuery::VisitDirectories { after, limit };
-            let Ok(ShardReply::Inodes { inodes, .. }) = self.look(shard, &query) else {
+            let query = ShardQuery::VisitDirectories(VisitDirectories { after, limit });
+            let Ok(ShardReply::Inodes(InodePage { inodes, .. })) = self.look(shard, &query) else {
                 continue;
             };
             for dir in inodes {
@@ -290,13 +297,16 @@ impl World {
                     }
                 }
             }
-            let query = ShardQuery::VisitFiles { after: None, limit };
-            if let Ok(ShardReply::Inodes { inodes, .. }) = self.look(shard, &query) {
+            let query = ShardQuery::VisitFiles(VisitFiles { after: None, limit });
+            if let Ok(ShardReply::Inodes(InodePage { inodes, .. })) = self.look(shard, &query) {
                 files.extend(inodes);
             }
         }
         for (inode, count) in &owners {
-            let stat = self.look(inode.shard(), &ShardQuery::Stat { inode: *inode });
+            let stat = self.look(
+                inode.shard(),
+                &ShardQuery::Stat(StatInode { inode: *inode }),
+            );
             let names = self.oracle.names.places(*inode).to_vec();
             let fine = match &stat {
                 Ok(ShardReply::Attributes(found)) => {
@@ -327,13 +337,13 @@ impl World {
     }
 
     pub(crate) fn versions(&mut self, dir: InodeId) -> Vec<eggs_proto::shard::OldVersion> {
-        let query = ShardQuery::Versions {
+        let query = ShardQuery::Versions(ListVersions {
             dir,
             after: None,
             limit: eggs_proto::LIST_ENTRIES_MAX,
-        };
+        });
         match self.look(dir.shard(), &query) {
-            Ok(ShardReply::Versions { versions, .. }) => versions,
+            Ok(ShardReply::Versions(VersionPage { versions, .. })) => versions,
             Ok(_) | Err(_) => Vec::new(),
         }
     }
@@ -342,11 +352,13 @@ impl World {
         let shards: Vec<ShardId> = self.shards().map(|(shard, _)| shard).collect();
         let mut found = BTreeSet::new();
         for shard in shards {
-            let query = ShardQuery::VisitTransients {
+            let query = ShardQuery::VisitTransients(VisitTransients {
                 after: None,
                 limit: eggs_proto::LIST_ENTRIES_MAX,
-            };
-            if let Ok(ShardReply::Transients { transients, .. }) = self.look(shard, &query) {
+            });
+            if let Ok(ShardReply::Transients(TransientPage { transients, .. })) =
+                self.look(shard, &query)
+            {
                 found.extend(transients.iter().map(|info| info.file));
             }
         }
@@ -367,8 +379,8 @@ impl World {
         let mut found = Vec::new();
         for shard in shards {
             let (after, limit) = (None, eggs_proto::LIST_ENTRIES_MAX);
-            let query = ShardQuery::VisitDirectories { after, limit };
-            if let Ok(ShardReply::Inodes { inodes, .. }) = self.look(shard, &query) {
+            let query = ShardQuery::VisitDirectories(VisitDirectories { after, limit });
+            if let Ok(ShardReply::Inodes(InodePage { inodes, .. })) = self.look(shard, &query) {
                 for dir in inodes {
                     found.extend(self.versions(dir).into_iter().map(|old| (dir, old)));
                 }

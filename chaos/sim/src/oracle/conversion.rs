@@ -1,7 +1,7 @@
 //! A conversion must leave each file with its bytes, and files of other directories with their
 //! blocks.
 
-use eggs_proto::shard::{ConvertExtent, ShardQuery, ShardReply};
+use eggs_proto::shard::{ConvertExtent, ExtentPage, ListExtents, ShardQuery, ShardReply};
 use eggs_proto::{InodeId, Time};
 
 use super::Part;
@@ -79,8 +79,9 @@ impl World {
 
     /// Returns true if the extent that the shard has at an offset fits this content.
     fn has_extent(&mut self, file: InodeId, offset: u64, parts: &[Part]) -> bool {
-        let query = ShardQuery::current_extents(file, offset, 1);
-        let Ok(ShardReply::Extents { extents, .. }) = self.peek(file.shard(), &query) else {
+        let query = ShardQuery::from(ListExtents::current(file, offset, 1));
+        let Ok(ShardReply::Extents(ExtentPage { extents, .. })) = self.peek(file.shard(), &query)
+        else {
             return false;
         };
         extents

@@ -2,8 +2,9 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    CommitContent, ContentChange, DraftEnding, DraftTerms, KeepOld, LastContent, LockKind,
-    LockRange, LockSpace, NewContent, PageEdit, SaveDraft, SetLocks, ShardQuery, ShardReply,
+    CommitContent, ContentChange, DraftEnding, DraftTerms, InodePage, KeepOld, LastContent,
+    LockKind, LockRange, LockSpace, LookupName, NewContent, PageEdit, SaveDraft, SetLocks,
+    ShardQuery, ShardReply, StatInode, TransientPage, VisitFiles, VisitTransients,
 };
 use eggs_proto::{
     ContentStamp, DRAFT_MS, InodeId, InodeKind, LIST_ENTRIES_MAX, LOCK_LEASE_MS, TURN_MS, Time,
@@ -95,7 +96,9 @@ impl World {
             parts = [front, written, back].concat();
         }
         let inode = edit.base.version;
-        let has_copy = self.peek(file.shard(), &ShardQuery::Stat { inode }).is_ok();
+        let has_copy = self
+            .peek(file.shard(), &ShardQuery::Stat(StatInode { inode }))
+            .is_ok();
         if !has_copy && edit.keep == KeepOld::Sometimes {
             self.coverage.hit("an edit left no old version");
             self.oracle.versions.insert(file, edit.content.file);
@@ -143,10 +146,13 @@ impl World {
         let names = &self.oracle.names;
         let (query, may_fail) = match replaces {
             // The model does not know whether the collector has taken an old version.
-            Some(inode) => (ShardQuery::Stat { inode }, names.place(inode).is_none()),
+            Some(inode) => (
+                ShardQuery::Stat(StatInode { inode }),
+                names.place(inode).is_none(),
+            ),
             None => {
                 let is_taken = names.get(&place).is_some() || names.reserved.contains_key(&place);
-                (ShardQuery::Lookup { dir, name }, is_taken)
+                (ShardQuery::Lookup(LookupName { dir, name }), is_taken)
             }
         };
         let is_shown = match self.peek(file.shard(), &query) {
@@ -248,8 +254,11 @@ impl World {
     /// The new inode that the shard has chosen for the first content of a file.
     fn unknown_file(&mut self, beside: InodeId) -> Result<InodeId, String> {
         let (after, limit) = (None, LIST_ENTRIES_MAX);
-        let all = self.peek(beside.shard(), &ShardQuery::VisitFiles { after, limit });
-        let Ok(ShardReply::Inodes { mut inodes, .. }) = all else {
+        let all = self.peek(
+            beside.shard(),
+            &ShardQuery::VisitFiles(VisitFiles { after, limit }),
+        );
+        let Ok(ShardReply::Inodes(InodePage { mut inodes, .. })) = all else {
             return Err(format!("the files are {all:?}"));
         };
         let contents = &self.oracle.contents;
@@ -273,14 +282,17 @@ impl World {
     /// Returns true if a file has an owner, or waits to be set aside on another shard.
     fn is_kept(&mut self, file: InodeId) -> bool {
         let (after, limit) = (None, LIST_ENTRIES_MAX);
-        let all = self.peek(file.shard(), &ShardQuery::VisitTransients { after, limit });
-        let Ok(ShardReply::Transients { transients, .. }) = all else {
+        let all = self.peek(
+            file.shard(),
+            &ShardQuery::VisitTransients(VisitTransients { after, limit }),
+        );
+        let Ok(ShardReply::Transients(TransientPage { transients, .. })) = all else {
             return false;
         };
         match transients.iter().find(|info| info.file == file) {
             Some(info) => info.draft.is_some(),
             None => {
-                let stat = self.peek(file.shard(), &ShardQuery::Stat { inode: file });
+                let stat = self.peek(file.shard(), &ShardQuery::Stat(StatInode { inode: file }));
                 stat.is_ok() && !self.is_held(file)
             }
         }

@@ -2,7 +2,10 @@
 //!
 //! The inodes of a deleted snapshot may give any answer.
 
-use eggs_proto::shard::{FileStage, ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    ExtentPage, FileStage, GetOwners, ListDirectory, ListExtents, ListXattrs, ListingPage,
+    LookupName, ReadLink, ShardQuery, ShardReply, StatInode,
+};
 use eggs_proto::snapshot::SnapshotId;
 use eggs_proto::{
     Attributes, BlockState, Extent, ExtentBody, InodeId, InodeKind, LIST_ENTRIES_MAX, Refusal,
@@ -21,19 +24,19 @@ impl World {
         query: &ShardQuery,
         answer: &Answer,
     ) -> Option<Result<(), String>> {
-        let (ShardQuery::Lookup { dir: inode, .. }
-        | ShardQuery::List { dir: inode, .. }
-        | ShardQuery::Stat { inode }
-        | ShardQuery::ReadLink { inode }
-        | ShardQuery::ListXattrs { inode }
-        | ShardQuery::Extents { file: inode, .. }) = query
+        let (ShardQuery::Lookup(LookupName { dir: inode, .. })
+        | ShardQuery::List(ListDirectory { dir: inode, .. })
+        | ShardQuery::Stat(StatInode { inode })
+        | ShardQuery::ReadLink(ReadLink { inode })
+        | ShardQuery::ListXattrs(ListXattrs { inode })
+        | ShardQuery::Extents(ListExtents { file: inode, .. })) = query
         else {
             return None;
         };
         if let Some(tree) = inode.catalog_owner() {
             return Some(self.see_catalog(tree, answer));
         }
-        if matches!(query, ShardQuery::Lookup { name, .. } if name.is_catalog()) {
+        if matches!(query, ShardQuery::Lookup(LookupName { name, .. }) if name.is_catalog()) {
             let published = self.oracle.published_snapshots();
             let exists = published.iter().any(|id| id.tree == *inode);
             return Some(match answer {
@@ -57,7 +60,7 @@ impl World {
         let published = all.filter(|(id, known)| id.tree == tree && known.is_published);
         let expected: Vec<_> = published.map(|(id, of)| (&of.name, id.root)).collect();
         let is_right = match answer {
-            Ok(ShardReply::Listing { entries, more }) => {
+            Ok(ShardReply::Listing(ListingPage { entries, more })) => {
                 (entries.iter()).all(|seen| expected.contains(&(&seen.name, seen.dentry.inode)))
                     && (*more || entries.len() == expected.len())
             }
@@ -77,18 +80,20 @@ impl World {
         answer: &Answer,
     ) -> Result<(), String> {
         let is_right = match (query, answer) {
-            (ShardQuery::List { dir, after, .. }, _) => {
+            (ShardQuery::List(ListDirectory { dir, after, .. }), _) => {
                 return compare_page(*dir, Some(&copy.entries), after.as_ref(), answer);
             }
             (_, Ok(ShardReply::Attributes(found))) => {
                 let fixed = |of: &Attributes| (of.size, of.mode, of.uid, of.gid, of.mtime);
                 fixed(found) == fixed(&copy.attributes)
             }
-            (_, Ok(ShardReply::Target(target))) => target.len() as u64 == copy.attributes.size,
+            (_, Ok(ShardReply::Target(target))) => target.0.len() as u64 == copy.attributes.size,
             (_, Ok(ShardReply::Xattrs(all))) => {
                 (all.iter().map(|one| (&one.name, &one.value))).eq(&copy.xattrs)
             }
-            (_, Ok(ShardReply::Extents { extents, .. })) => return self.see_content(copy, extents),
+            (_, Ok(ShardReply::Extents(ExtentPage { extents, .. }))) => {
+                return self.see_content(copy, extents);
+            }
             (_, _) => false,
         };
         if is_right {
@@ -136,15 +141,17 @@ impl World {
         let known = self.oracle.snapshots.get(&id).into_iter();
         let inodes: Vec<InodeId> = known.flat_map(|of| of.inodes.keys().copied()).collect();
         for inode in inodes {
-            let _checked = self.look(inode.shard(), &ShardQuery::Stat { inode });
-            let _checked = self.look(inode.shard(), &ShardQuery::ListXattrs { inode });
+            let _checked = self.look(inode.shard(), &ShardQuery::Stat(StatInode { inode }));
+            let _checked = self.look(inode.shard(), &ShardQuery::ListXattrs(ListXattrs { inode }));
             let content = match inode.kind() {
                 InodeKind::Directory => {
                     self.check_directory(inode);
                     continue;
                 }
-                InodeKind::Symlink => ShardQuery::ReadLink { inode },
-                InodeKind::File => ShardQuery::current_extents(inode, 0, LIST_ENTRIES_MAX),
+                InodeKind::Symlink => ShardQuery::ReadLink(ReadLink { inode }),
+                InodeKind::File => {
+                    ShardQuery::from(ListExtents::current(inode, 0, LIST_ENTRIES_MAX))
+                }
             };
             let _checked = self.look(inode.shard(), &content);
         }
@@ -152,7 +159,7 @@ impl World {
 
     /// Returns true if the shard keeps a file only for snapshots.
     pub(super) fn is_held(&mut self, file: InodeId) -> bool {
-        let owners = self.peek(file.shard(), &ShardQuery::Owners { file });
+        let owners = self.peek(file.shard(), &ShardQuery::Owners(GetOwners { file }));
         matches!(owners, Ok(ShardReply::Owners(owners)) if owners.stage == FileStage::Held)
     }
 }

@@ -3,8 +3,8 @@
 use eggs_authorize::QuotaVerdict;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    CommitContent, HashRange, Lease, LeasedName, LeasedNames, ShardChange as C, ShardQuery,
-    ShardReply, ShardRequest,
+    ChangeRequest, CommitContent, GetTreeTotals, HashRange, Lease, LeasedName, LeasedNames,
+    ListDirectory, LookupName, ShardChange as C, ShardQuery, ShardReply, ShardRequest, StatInode,
 };
 use eggs_proto::{AccessRight, ClientIdentity, InodeId, Quota, RECALL_MS};
 
@@ -18,11 +18,11 @@ impl World {
         let missed = self.oracle.drafts.iter().find(|(_, draft)| {
             let place = &draft.terms.place;
             let is_met = match (query, draft.terms.replaces) {
-                (ShardQuery::Lookup { dir, name }, None) => {
+                (ShardQuery::Lookup(LookupName { dir, name }), None) => {
                     (*dir, name) == (place.dir, &place.name)
                 }
-                (ShardQuery::List { dir, .. }, None) => *dir == place.dir,
-                (ShardQuery::Stat { inode }, Some(file)) => *inode == file,
+                (ShardQuery::List(ListDirectory { dir, .. }), None) => *dir == place.dir,
+                (ShardQuery::Stat(StatInode { inode }), Some(file)) => *inode == file,
                 (_, _) => false,
             };
             is_met
@@ -53,7 +53,7 @@ impl World {
         }
         if let Some(told) = catalog {
             let inode = dir.to_catalog();
-            let current = self.peek(dir.shard(), &ShardQuery::Stat { inode });
+            let current = self.peek(dir.shard(), &ShardQuery::Stat(StatInode { inode }));
             if current.as_ref() != Ok(&told) {
                 self.violate(|| format!("{told:?} has become {current:?} during a lease"));
             }
@@ -61,7 +61,7 @@ impl World {
         let names = ranges.iter().flat_map(|(_, names)| names);
         for told in names.filter_map(|leased| leased.file.as_ref()) {
             let inode = told.attributes.inode;
-            let current = self.peek(inode.shard(), &ShardQuery::Stat { inode });
+            let current = self.peek(inode.shard(), &ShardQuery::Stat(StatInode { inode }));
             if current != Ok(ShardReply::Attributes(told.attributes)) {
                 self.violate(|| format!("{told:?} has become {current:?} during a lease"));
             }
@@ -72,7 +72,7 @@ impl World {
     pub(crate) fn watch_path_lease(&mut self, lease: &Lease) {
         self.coverage.hit("a path lease was used");
         let dir = lease.attributes.inode;
-        let current = self.peek(dir.shard(), &ShardQuery::Stat { inode: dir });
+        let current = self.peek(dir.shard(), &ShardQuery::Stat(StatInode { inode: dir }));
         if current != Ok(ShardReply::Attributes(lease.attributes)) {
             self.violate(|| format!("{lease:?} has become {current:?} during a path lease"));
         }
@@ -93,7 +93,7 @@ impl World {
         let ShardRequest::Change { change, .. } = request else {
             return;
         };
-        let dirs = match (change, change.footprint().touched) {
+        let dirs = match (change, change.footprint().touched()) {
             (C::EndDraft(_), _) => return, // the cookie is enough
             // A root has its name above itself.
             (C::Commit(CommitContent { file, .. }), _) if file.is_directory() => vec![*file],
@@ -128,7 +128,10 @@ impl World {
             return;
         }
         let is_full = quotas.iter().any(|quota| {
-            let used = self.peek(quota.dir.shard(), &ShardQuery::Tree { dir: quota.dir });
+            let used = self.peek(
+                quota.dir.shard(),
+                &ShardQuery::Tree(GetTreeTotals { dir: quota.dir }),
+            );
             let Ok(ShardReply::Tree(used)) = used else {
                 return false;
             };

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{DirectoryCursor, ListEntry, ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    DescribeDirectory, DirectoryCursor, ExtentPage, GetXattr, ListDirectory, ListEntry,
+    ListExtents, ListXattrs, ListingPage, LookupName, ShardQuery, ShardReply, WalkPath, WalkedPath,
+};
 use eggs_proto::{InodeId, Name, NameHash, PolicyKind, Refusal, ShardId, XattrName};
 
 use super::content::contains;
@@ -34,58 +37,58 @@ impl World {
         answer: &Result<ShardReply, Refusal>,
     ) -> Result<(), String> {
         match query {
-            ShardQuery::Lookup { dir, name } => self.see_lookup(*dir, name, answer),
-            ShardQuery::List { dir, after, .. } => {
+            ShardQuery::Lookup(LookupName { dir, name }) => self.see_lookup(*dir, name, answer),
+            ShardQuery::List(ListDirectory { dir, after, .. }) => {
                 let entries = self.oracle.names.attached(*dir).map(|of| &of.entries);
                 compare_page(*dir, entries, after.as_ref(), answer)
             }
-            ShardQuery::Walk { dir, names } => self.see_walk(*dir, names, answer),
-            ShardQuery::Extents {
+            ShardQuery::Walk(WalkPath { dir, names }) => self.see_walk(*dir, names, answer),
+            ShardQuery::Extents(ListExtents {
                 file,
                 cookie: None,
                 version,
                 ..
-            } => self.see_extents(*file, *version, answer),
-            ShardQuery::GetXattr { inode, name } => self.see_value(*inode, name, answer),
-            ShardQuery::ListXattrs { inode } => self.see_values(*inode, answer),
-            ShardQuery::Directory { dir } => self.see_policies(*dir, answer),
+            }) => self.see_extents(*file, *version, answer),
+            ShardQuery::GetXattr(GetXattr { inode, name }) => self.see_value(*inode, name, answer),
+            ShardQuery::ListXattrs(ListXattrs { inode }) => self.see_values(*inode, answer),
+            ShardQuery::Directory(DescribeDirectory { dir }) => self.see_policies(*dir, answer),
             // Other checks cover these replies, or they have no lasting meaning.
-            ShardQuery::Extents {
+            ShardQuery::Extents(ListExtents {
                 cookie: Some(_), ..
-            }
-            | ShardQuery::Stat { .. }
-            | ShardQuery::ReadLink { .. }
-            | ShardQuery::Versions { .. }
+            })
+            | ShardQuery::Stat(_)
+            | ShardQuery::ReadLink(_)
+            | ShardQuery::Versions(_)
             | ShardQuery::ListSorted(_)
-            | ShardQuery::VisitTransients { .. }
-            | ShardQuery::VisitDirectories { .. }
-            | ShardQuery::VisitVersionDirectories { .. }
-            | ShardQuery::VisitFiles { .. }
-            | ShardQuery::VisitGarbage { .. }
-            | ShardQuery::Owners { .. }
-            | ShardQuery::FilesOnDisk { .. }
-            | ShardQuery::Usage
-            | ShardQuery::TestLock { .. }
-            | ShardQuery::Fsck { .. }
-            | ShardQuery::Tree { .. }
-            | ShardQuery::Catalog { .. }
-            | ShardQuery::Schedule { .. }
-            | ShardQuery::QueuedVersions { .. }
-            | ShardQuery::VisitFlashQueues { .. }
-            | ShardQuery::FlashQueue { .. }
-            | ShardQuery::Uses { .. }
-            | ShardQuery::VisitCatalogs { .. }
-            | ShardQuery::VisitSnapshots { .. }
-            | ShardQuery::DescribeFrozen { .. }
-            | ShardQuery::ListFrozen { .. }
-            | ShardQuery::HeldSpace { .. }
-            | ShardQuery::Settings { .. }
-            | ShardQuery::Policies { .. }
-            | ShardQuery::Forms { .. }
-            | ShardQuery::HoldingFiles { .. }
-            | ShardQuery::ListImages { .. }
-            | ShardQuery::Subdirectories { .. }
-            | ShardQuery::FsckTrees { .. } => Ok(()),
+            | ShardQuery::VisitTransients(_)
+            | ShardQuery::VisitDirectories(_)
+            | ShardQuery::VisitVersionDirectories(_)
+            | ShardQuery::VisitFiles(_)
+            | ShardQuery::VisitGarbage(_)
+            | ShardQuery::Owners(_)
+            | ShardQuery::FilesOnDisk(_)
+            | ShardQuery::Usage(_)
+            | ShardQuery::TestLock(_)
+            | ShardQuery::Fsck(_)
+            | ShardQuery::Tree(_)
+            | ShardQuery::Catalog(_)
+            | ShardQuery::Schedule(_)
+            | ShardQuery::QueuedVersions(_)
+            | ShardQuery::VisitFlashQueues(_)
+            | ShardQuery::FlashQueue(_)
+            | ShardQuery::Uses(_)
+            | ShardQuery::VisitCatalogs(_)
+            | ShardQuery::VisitSnapshots(_)
+            | ShardQuery::DescribeFrozen(_)
+            | ShardQuery::ListFrozen(_)
+            | ShardQuery::HeldSpace(_)
+            | ShardQuery::Settings(_)
+            | ShardQuery::Policies(_)
+            | ShardQuery::Forms(_)
+            | ShardQuery::HoldingFiles(_)
+            | ShardQuery::ListImages(_)
+            | ShardQuery::Subdirectories(_)
+            | ShardQuery::FsckTrees(_) => Ok(()),
         }
     }
 
@@ -122,7 +125,7 @@ impl World {
         names: &[Name],
         answer: &Result<ShardReply, Refusal>,
     ) -> Result<(), String> {
-        let Ok(ShardReply::Walked { dentries, .. }) = answer else {
+        let Ok(ShardReply::Walked(WalkedPath { dentries, .. })) = answer else {
             return Ok(());
         };
         let mut at = dir;
@@ -147,9 +150,9 @@ impl World {
         answer: &Result<ShardReply, Refusal>,
     ) -> Result<(), String> {
         let (
-            Ok(ShardReply::Extents {
+            Ok(ShardReply::Extents(ExtentPage {
                 extents, content, ..
-            }),
+            })),
             Some(parts),
         ) = (answer, self.oracle.contents.get(&file))
         else {
@@ -184,7 +187,7 @@ impl World {
         answer: &Result<ShardReply, Refusal>,
     ) -> Result<(), String> {
         let seen = match answer {
-            Ok(ShardReply::Xattr(value)) => Some(value),
+            Ok(ShardReply::Xattr(value)) => Some(&value.0),
             Err(Refusal::NoAttribute) => None,
             Ok(_) | Err(_) => return Ok(()),
         };
@@ -239,7 +242,7 @@ pub(super) fn compare_page(
     after: Option<&DirectoryCursor>,
     answer: &Result<ShardReply, Refusal>,
 ) -> Result<(), String> {
-    let Ok(ShardReply::Listing { entries, more }) = answer else {
+    let Ok(ShardReply::Listing(ListingPage { entries, more })) = answer else {
         return match all {
             Some(_) => Err(format!("{dir} cannot be listed")),
             None => Ok(()),

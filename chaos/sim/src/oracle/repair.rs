@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::shard::{ExtentPage, InodePage, ListExtents, ShardQuery, ShardReply, VisitFiles};
 use eggs_proto::{
     ClusterMap, DiskInfo, DiskState, Extent, ExtentBlock, ExtentBody, GroupId, InodeId, ShardId,
 };
@@ -34,16 +34,18 @@ impl World {
         let mut found = Vec::new();
         for shard in shards {
             let (after, limit) = (None, eggs_proto::LIST_ENTRIES_MAX);
-            let query = ShardQuery::VisitFiles { after, limit };
-            let Ok(ShardReply::Inodes { inodes, .. }) = self.look(shard, &query) else {
+            let query = ShardQuery::VisitFiles(VisitFiles { after, limit });
+            let Ok(ShardReply::Inodes(InodePage { inodes, .. })) = self.look(shard, &query) else {
                 continue;
             };
             for file in inodes {
-                let query = ShardQuery::current_extents(file, 0, 1000);
+                let query = ShardQuery::from(ListExtents::current(file, 0, 1000));
                 if self.oracle.deadlines.contains_key(&file) {
                     continue; // transient
                 }
-                if let Ok(ShardReply::Extents { extents, .. }) = self.look(shard, &query) {
+                if let Ok(ShardReply::Extents(ExtentPage { extents, .. })) =
+                    self.look(shard, &query)
+                {
                     found.extend(extents.into_iter().map(|extent| (file, extent)));
                 }
             }

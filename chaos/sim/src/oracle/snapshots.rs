@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use eggs_proto::shard::{ShardChange as C, ShardQuery, ShardReply, SnapshotUpdate, UpdateSnapshot};
+use eggs_proto::shard::{
+    LookupName, ShardChange as C, ShardQuery, ShardReply, SnapshotUpdate, StatInode,
+    UpdateSnapshot, VisitSnapshots,
+};
 use eggs_proto::snapshot::SnapshotId;
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{Attributes, InodeId, InodeKind, Name, NameHash, ShardId, XattrName};
@@ -85,7 +88,7 @@ impl World {
     /// Copies the inodes of a tree at the cut of its snapshot.
     pub(crate) fn watch_cut(&mut self, snapshot: SnapshotId, inodes: &[InodeId]) {
         for &inode in inodes {
-            let stat = self.peek(inode.shard(), &ShardQuery::Stat { inode });
+            let stat = self.peek(inode.shard(), &ShardQuery::Stat(StatInode { inode }));
             let Ok(ShardReply::Attributes(attributes)) = stat else {
                 continue; // the directory was removed, and its snapshot is gone
             };
@@ -173,7 +176,7 @@ impl World {
             }
             for ((_, name), inode) in &mut copy.entries {
                 let (dir, name) = (frozen, name.clone());
-                let lookup = ShardQuery::Lookup { dir, name };
+                let lookup = ShardQuery::Lookup(LookupName { dir, name });
                 match self.peek(dir.shard(), &lookup) {
                     Ok(ShardReply::Dentry(found)) if found.inode.kind() == inode.kind() => {
                         open.push((std::mem::replace(inode, found.inode), found.inode));
@@ -211,7 +214,7 @@ impl World {
         let shards: Vec<ShardId> = self.shards().map(|(shard, _)| shard).collect();
         let mut found = Vec::new();
         for shard in shards {
-            let query = ShardQuery::VisitSnapshots { after: None };
+            let query = ShardQuery::VisitSnapshots(VisitSnapshots { after: None });
             if let Ok(ShardReply::Snapshots(page)) = self.peek(shard, &query) {
                 found.extend(page.iter().map(|range| range.first));
             }

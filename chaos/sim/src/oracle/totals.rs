@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::shard::{GetTreeTotals, ShardQuery, ShardReply, StatInode};
 use eggs_proto::tree::{TreeSums, TreeTotals};
 use eggs_proto::{GroupId, InodeId, ShardId};
 use eggs_shard::trees::pending_work;
@@ -45,7 +45,7 @@ impl World {
         for dir in live {
             let mut old = BTreeSet::new();
             let full = self.count_below(dir, &mut old);
-            let checked = match self.look(dir.shard(), &ShardQuery::Tree { dir }) {
+            let checked = match self.look(dir.shard(), &ShardQuery::Tree(GetTreeTotals { dir })) {
                 Ok(ShardReply::Tree(found)) => owners.check_totals(found, full, &old),
                 other => Err(format!("{other:?}")),
             };
@@ -88,7 +88,7 @@ impl World {
         sums.files = 1;
         let parts = self.oracle.contents.get(&inode).into_iter().flatten();
         sums.bytes = parts.map(|part| u128::from(part.size())).sum();
-        let query = ShardQuery::Stat { inode };
+        let query = ShardQuery::Stat(StatInode { inode });
         if let Ok(ShardReply::Attributes(found)) = self.look(inode.shard(), &query) {
             sums.physical_bytes = found.physical_bytes.into();
         }

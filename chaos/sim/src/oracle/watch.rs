@@ -2,8 +2,8 @@
 
 use eggs_cdc::{CdcCommand, NextStep, next_step};
 use eggs_proto::shard::{
-    CollectVersion, LockDentry, OldVersion, ReleaseDentry, SettleDirectory, ShardChange,
-    ShardQuery, ShardReply,
+    CollectVersion, ListVersions, LockDentry, OldVersion, ReleaseDentry, SettleDirectory,
+    ShardChange, ShardQuery, ShardReply, VersionPage,
 };
 use eggs_proto::{GroupId, RequestId, Time};
 use eggs_shard::QueryContext;
@@ -156,13 +156,13 @@ fn version_of(
         origin: eggs_proto::hello::PeerRole::Server,
         now: Time(0),
     };
-    let query = ShardQuery::Versions {
+    let query = ShardQuery::Versions(ListVersions {
         dir: *dir,
         after: None,
         limit: eggs_proto::LIST_ENTRIES_MAX,
-    };
+    });
     match eggs_shard::answer_query(id.shard()?, state, &context, &query) {
-        Ok(Ok(ShardReply::Versions { versions, .. })) => {
+        Ok(Ok(ShardReply::Versions(VersionPage { versions, .. }))) => {
             versions.into_iter().find(|version| version.key == *key)
         }
         Ok(_) | Err(_) => None,

@@ -9,7 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError, ConsistentCut};
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
+use eggs_proto::block::{
+    BlockChecked, BlockChecksums, BlockPage, BlockRefusal, CheckBlock, DescribeBlocks, DiskRequest,
+    ForwardPage, ListBlocks, ReadBlock, ReadForwards,
+};
 use eggs_proto::image::{PieceId, StateKey, for_each_row};
 use eggs_proto::{
     BlockFacts, BlockId, Checksum, DESCRIBE_BLOCKS_MAX, DiskId, DiskInfo, DiskState, GroupId,
@@ -127,12 +130,9 @@ impl<'a> BlockSearch<'a> {
         let read = async |disk_id: DiskId| {
             let mut position = Some(0);
             while let Some(from) = position {
-                let request = BlockRequest::ReadForwards { disk_id, from };
-                let BlockReply::Forwards { forwards, next } =
-                    ask_disk(&self.session.client, disk_id, request).await?
-                else {
-                    return Err(unexpected_reply(disk_id));
-                };
+                let request = ReadForwards { disk_id, from };
+                let ForwardPage { forwards, next } =
+                    ask_disk(&self.session.client, disk_id, request).await?;
                 for forward in &forwards {
                     if forward.files.iter().any(|file| is_wanted(file.shard())) {
                         index.lock().add(forward);
@@ -140,7 +140,7 @@ impl<'a> BlockSearch<'a> {
                 }
                 position = next;
             }
-            Ok(())
+            Ok::<_, ClientError>(())
         };
         let listed = self.disks.iter().filter(|(_, disk)| disk.is_listed);
         let reads = stream::iter(listed).map(|(disk_id, _)| read(*disk_id));
@@ -172,10 +172,8 @@ impl<'a> BlockSearch<'a> {
         let is_listed = |disk_id| self.disks.get(disk_id).is_some_and(|disk| disk.is_listed);
         let marked = survey.marked_as_damaged();
         for &(disk_id, block) in marked.iter().filter(|(disk_id, _)| is_listed(disk_id)) {
-            let request = BlockRequest::Check { disk_id, block };
-            if let Ok(BlockReply::Checked { checksum, .. }) =
-                ask_disk(client, disk_id, request).await
-            {
+            let request = CheckBlock { disk_id, block };
+            if let Ok(BlockChecked { checksum, .. }) = ask_disk(client, disk_id, request).await {
                 checksums.insert((disk_id, block), checksum);
             }
         }
@@ -197,13 +195,12 @@ async fn list_disk(
 ) -> AdminResult<bool> {
     let (mut after, limit) = (None, LIST_BLOCKS_MAX);
     loop {
-        let request = BlockRequest::List {
+        let request = ListBlocks {
             disk_id,
             after,
             limit,
         };
-        let Ok(BlockReply::Blocks { blocks, more }) = ask_disk(client, disk_id, request).await
-        else {
+        let Ok(BlockPage { blocks, more }) = ask_disk(client, disk_id, request).await else {
             return Ok(false);
         };
         after = blocks.last().map(|(block, _)| *block).or(after);
@@ -261,10 +258,8 @@ async fn describe_blocks(
     let mut found = Vec::new();
     for some in all.chunks(DESCRIBE_BLOCKS_MAX) {
         let blocks = some.to_vec();
-        let request = BlockRequest::Describe { disk_id, blocks };
-        let BlockReply::Described { checksums } = ask_disk(client, disk_id, request).await? else {
-            return Err(unexpected_reply(disk_id));
-        };
+        let request = DescribeBlocks { disk_id, blocks };
+        let BlockChecksums { checksums } = ask_disk(client, disk_id, request).await?;
         let known = some.iter().zip(checksums);
         found.extend(known.filter_map(|(block, sum)| Some(((disk_id, *block), sum?))));
     }
@@ -275,7 +270,7 @@ async fn describe_blocks(
 async fn find_untrusted(client: &Client, rivals: Vec<BlockFacts>) -> Vec<BlockFacts> {
     let (mut contents, mut unreadable) = (BTreeSet::new(), Vec::new());
     for facts in &rivals {
-        let request = BlockRequest::Read {
+        let request = ReadBlock {
             disk_id: facts.disk_id,
             block: facts.block,
             page: 0,
@@ -298,11 +293,11 @@ async fn find_untrusted(client: &Client, rivals: Vec<BlockFacts>) -> Vec<BlockFa
 }
 
 /// Repeats a request while the disk is busy or its process starts.
-async fn ask_disk(
+async fn ask_disk<R: DiskRequest + Clone>(
     client: &Client,
     disk_id: DiskId,
-    request: BlockRequest,
-) -> Result<BlockReply, ClientError> {
+    request: R,
+) -> Result<R::Reply, ClientError> {
     let (mut attempts, began) = (1, Instant::now());
     loop {
         let answer = client.block_request(disk_id, request.clone(), Default::default());
@@ -316,9 +311,4 @@ async fn ask_disk(
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
-}
-
-fn unexpected_reply(disk_id: DiskId) -> ClientError {
-    let what = format!("disk {disk_id}");
-    ClientError::Protocol { what }
 }

@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use eggs_client::{Client, FileReader, RenameEntry, own_attributes};
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{Dentry, Replace, ShardQuery};
-use eggs_proto::{AttributeChange, Attributes, InodeId, Name};
+use eggs_proto::shard::{LookupName, Replace, StatInode};
+use eggs_proto::{AttributeChange, InodeId, Name};
 use futures::future::try_join_all;
 
 use crate::error::{AdminError, AdminResult, ErrorContext as _, reject};
@@ -87,14 +87,14 @@ pub async fn read_range(
 
 /// Asks the shard. `Client::stat` would answer from a lease.
 pub async fn stat(client: &Client, inode: InodeId) -> AdminResult<()> {
-    let found = client.shard_query::<Attributes>(inode.shard(), ShardQuery::Stat { inode });
+    let found = client.shard_query(inode.shard(), StatInode { inode });
     found.await.context("stat").map(drop)
 }
 
 /// Asks the shard. `Client::lookup` would answer from a lease.
 pub async fn lookup(client: &Client, dir: InodeId, name: &Name) -> AdminResult<()> {
     let name = name.clone();
-    let found = client.shard_query::<Dentry>(dir.shard(), ShardQuery::Lookup { dir, name });
+    let found = client.shard_query(dir.shard(), LookupName { dir, name });
     found.await.context("look up").map(drop)
 }
 

@@ -76,9 +76,11 @@ async fn fix_shard(client: &Client, mut fix: ShardFix) -> Result<(), ClientError
             (ShardReply::Done | ShardReply::Published { .. }, _)
             | (ShardReply::Progress(JobProgress { finished: true }), _) => return Ok(()),
             (ShardReply::Progress(_), Some(next)) => fix = next,
-            _unexpected => {
-                let what = format!("shard {shard}");
-                return Err(ClientError::Protocol { what });
+            _other => {
+                return Err(ClientError::from_shard(
+                    shard,
+                    "a reply that does not fit the fix",
+                ));
             }
         }
     }

@@ -9,7 +9,7 @@ use eggs_client::Client;
 use eggs_fsck::{Join, LOOKS, ScratchSpace, ShardJoin, Suspects};
 use eggs_proto::cdc::CdcRequest;
 use eggs_proto::fsck::{CdcFsckPage, Finding, FsckPage, TreeFsckPage};
-use eggs_proto::shard::ShardQuery;
+use eggs_proto::shard::{CheckRecords, CheckTrees};
 use eggs_proto::{FSCK_RECORDS_MAX, LIST_ENTRIES_MAX, ShardId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
@@ -118,7 +118,7 @@ impl CheckPass<'_> {
     async fn read_shard(&self, shard: ShardId) -> AdminResult<Vec<Finding>> {
         let (mut join, mut after, limit) = (ShardJoin::new(SCRATCH), None, self.page_records);
         loop {
-            let query = ShardQuery::Fsck { after, limit };
+            let query = CheckRecords { after, limit };
             let page = self.client.shard_query(shard, query).await;
             let mut page: FsckPage = page.context(ACTION)?;
             self.record_page(shard, &mut page);
@@ -151,7 +151,7 @@ impl CheckPass<'_> {
     async fn read_trees(&self, shard: ShardId, join: &SharedJoin) -> AdminResult<()> {
         let (mut after, limit) = (None, LIST_ENTRIES_MAX);
         loop {
-            let query = ShardQuery::FsckTrees { after, limit };
+            let query = CheckTrees { after, limit };
             let page = self.client.shard_query(shard, query).await;
             let (page, join): (TreeFsckPage, _) = (page.context(ACTION)?, join.clone());
             after = page.next;

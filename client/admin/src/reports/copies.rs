@@ -5,7 +5,7 @@ use std::pin::pin;
 
 use eggs_client::{Client, ClientError, OptionalResult as _};
 use eggs_proto::registry::{ListScheduledJobs, ScheduledJobKind};
-use eggs_proto::shard::{HoldingFile, ShardQuery};
+use eggs_proto::shard::{HoldingFile, ListHoldingFiles, VisitCatalogs};
 use eggs_proto::{InodeId, Name, ShardId, Time};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
@@ -46,7 +46,7 @@ struct WatchedMirror {
 
 /// The directories that have a catalog.
 pub(crate) async fn list_trees(client: &Client) -> Result<Vec<InodeId>, ClientError> {
-    let query = |after, limit| ShardQuery::VisitCatalogs { after, limit };
+    let query = |after, limit| VisitCatalogs { after, limit };
     let lists = Vec::from_iter(
         ShardId::all().map(|shard| list_inodes(client, shard, query).try_collect::<Vec<_>>()),
     );
@@ -129,7 +129,7 @@ impl CopiesReport {
 /// The error of any request.
 pub async fn find_in_snapshots(client: &Client, file: InodeId) -> Result<Vec<String>, ClientError> {
     let holding: Vec<HoldingFile> = client
-        .shard_query(file.shard(), ShardQuery::HoldingFiles { file })
+        .shard_query(file.shard(), ListHoldingFiles { file })
         .await?;
     let mut by_tree = BTreeMap::<_, BTreeSet<_>>::new();
     for HoldingFile { tree, frozen } in holding {

@@ -8,7 +8,7 @@ use std::path::Path;
 use eggs_client::{Client, ClientError, FollowLast, OptionalResult as _};
 use eggs_proto::last_use::TrackedTree;
 use eggs_proto::redundancy::{RedundancyPolicy, SmallFiles};
-use eggs_proto::shard::ShardQuery;
+use eggs_proto::shard::{VisitCatalogs, VisitDirectories};
 use eggs_proto::{DurabilityPolicy, EditPolicy, InodeId, Policy, PolicyKind, ShardId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::{Serialize, Serializer};
@@ -215,7 +215,7 @@ pub async fn list_policies(
 type OwnPolicies = BTreeMap<InodeId, Vec<(&'static str, String)>>;
 
 async fn scan_shard(client: &Client, shard: ShardId) -> Result<OwnPolicies, ClientError> {
-    let query = |after, limit| ShardQuery::VisitDirectories { after, limit };
+    let query = |after, limit| VisitDirectories { after, limit };
     let (mut dirs, mut found) = (list_inodes(client, shard, query), OwnPolicies::new());
     while let Some(dir) = dirs.try_next().await? {
         let info = client.directory_info(dir).await.if_found()?;
@@ -223,7 +223,7 @@ async fn scan_shard(client: &Client, shard: ShardId) -> Result<OwnPolicies, Clie
             found.insert(dir, info.policies.iter().map(show_policy).collect());
         }
     }
-    let query = |after, limit| ShardQuery::VisitCatalogs { after, limit };
+    let query = |after, limit| VisitCatalogs { after, limit };
     let mut trees = list_inodes(client, shard, query);
     while let Some(tree) = trees.try_next().await? {
         if let Some(schedule) = ScheduleReport::fetch(client, tree)

@@ -10,7 +10,7 @@ use eggs_proto::redundancy::{RedundancySummary, Topology};
 use eggs_proto::registry::{
     HealthFinding, HealthReport, ListScheduledJobs, ScheduledJobKind, ScheduledJobStatus, Severity,
 };
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::shard::GetUsage;
 use eggs_proto::{ClusterMap, GroupId, InodeId, PolicySet, SHARD_COUNT, ShardId};
 use futures::stream::{self, StreamExt as _};
 use serde::Serialize;
@@ -185,7 +185,7 @@ pub async fn fetch_last_known_status(cluster: &ClusterClient) -> Option<StatusRe
 /// cannot reach.
 async fn find_unreachable_shard(client: &Client) -> Option<HealthFinding> {
     let client = client.with_timeout(RETRY_TIMEOUT);
-    let ask = |shard| client.shard_query::<ShardReply>(shard, ShardQuery::Usage);
+    let ask = |shard| client.shard_query(shard, GetUsage);
     let mut answers = stream::iter(ShardId::all())
         .map(ask)
         .buffer_unordered(SHARDS_IN_FLIGHT);

@@ -28,7 +28,7 @@ pub(crate) fn probe_disk(inner: &Inner, disk_id: DiskId, block: BlockId, checksu
         let began = Instant::now();
         let request = inner.read_request(disk_id, block, checksum, 0..1);
         let is_well = match inner
-            .call_block(disk_id, &request, Bytes::new(), ANSWER, &Default::default())
+            .call_block(disk_id, request, Bytes::new(), ANSWER, &Default::default())
             .await
         {
             Ok(_) => true,

@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use crate::raw::shard::shard_reply;
 use eggs_cluster::GroupCall;
 use eggs_proto::last_use::{LastUse, UseFingerprint, UseGrain, UseRecord, whole_shard};
 use eggs_proto::shard::{
-    LoggedReads, ReadLogRequest, RecordUses, ShardCall, ShardQuery, ShardReply, ShardRequest,
+    GetUses, LoggedReads, ReadLogRequest, RecordUses, ShardCall, ShardReply, ShardRequest,
     UseEvent, UseRecords,
 };
 use eggs_proto::{GroupId, InodeId, NodeId, ShardId, Time};
@@ -17,7 +18,6 @@ use futures::future::try_join_all;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::raw::QUERY_ATTEMPT;
-use crate::raw::shard::unexpected_reply;
 
 /// A subject, and its fingerprint if the caller knows the facts.
 pub(super) type SeenSubject = (InodeId, Option<UseFingerprint>);
@@ -95,11 +95,10 @@ impl Client {
             let logs = self.fetch_logs(shard).await?;
             let subjects = seen.iter().map(|(subject, _)| *subject);
             let subjects = subjects.chain([whole_shard(shard)]).collect();
-            let answer: UseRecords = self
-                .shard_query(shard, ShardQuery::Uses { subjects })
-                .await?;
+            let answer: UseRecords = self.shard_query(shard, GetUses { subjects }).await?;
             let is_whole = answer.records.len() == seen.len() + 1;
-            (is_whole.then_some((logs, answer))).ok_or_else(|| unexpected_reply(shard))
+            (is_whole.then_some((logs, answer)))
+                .ok_or_else(|| ClientError::from_shard(shard, "too few or too many records of use"))
         });
         let answers = try_join_all(Vec::from_iter(asking)).await?;
         let (mut known, today) = (KnownUses::default(), eggs_rpc::clock::date());
@@ -119,7 +118,7 @@ impl Client {
             .map(|node| self.cluster().call_replica(*node, &call, self.deadline()));
         let replies: Vec<ShardReply> = try_join_all(Vec::from_iter(asking)).await?;
         for (node, reply) in replicas.iter().zip(replies) {
-            let listed = LoggedReads::try_from(reply).map_err(|_| unexpected_reply(shard))?;
+            let listed: LoggedReads = shard_reply(shard, reply)?;
             logs.numbers.insert(*node, listed.log);
             for (subject, date) in listed.reads {
                 let latest = logs.reads.entry(subject).or_default();

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_proto::shard::{DelegatedAction, DelegatedChange, ShardChange, ShardQuery};
+use eggs_proto::shard::{ChangeRequest, DelegatedAction, DelegatedChange, QueryInput, ShardChange};
 use eggs_proto::{Attributes, FileTime, InodeId, Name, ShardId, Time};
 use futures::future::BoxFuture;
 
@@ -141,17 +141,21 @@ impl Inner {
         }
     }
 
-    /// Waits for the changes that a query about this directory has to see.
-    pub(crate) async fn await_queue_for_query(&self, dir: InodeId, query: &ShardQuery) {
-        self.await_queue(match query {
-            ShardQuery::Lookup { name, .. } => QueueNeed::Name(dir, name),
-            ShardQuery::Directory { .. }
-            | ShardQuery::Policies { .. }
-            | ShardQuery::GetXattr { .. }
-            | ShardQuery::ListXattrs { .. } => QueueNeed::Existence(dir),
-            _other => QueueNeed::Directory(dir),
-        })
-        .await;
+    /// Waits for the changes that a query has to see. Only those of directories are queued.
+    pub(crate) async fn await_queue_for_query(&self, input: QueryInput<'_>) {
+        let need = match input {
+            QueryInput::Entry(dir, name) => QueueNeed::Name(dir, name),
+            QueryInput::Policies(dir) | QueryInput::Content(dir) => QueueNeed::Existence(dir),
+            QueryInput::Path(dir, _)
+            | QueryInput::Listing(dir)
+            | QueryInput::OldVersions(dir)
+            | QueryInput::Attributes(dir)
+            | QueryInput::Record(dir) => QueueNeed::Directory(dir),
+            QueryInput::Locks(_) | QueryInput::Shard | QueryInput::Check => return,
+        };
+        if need.dir().is_directory() {
+            self.await_queue(need).await;
+        }
     }
 
     /// Waits for the changes that have to come before this one.
@@ -164,7 +168,7 @@ impl Inner {
                     .await
             }
             other => {
-                for dir in other.footprint().touched.named() {
+                for dir in other.footprint().touched().named() {
                     self.await_queue(QueueNeed::Directory(*dir)).await;
                 }
             }

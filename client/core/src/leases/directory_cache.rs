@@ -29,7 +29,7 @@ use eggs_proto::{Attributes, Extent, FileTime, InodeId, LEASE_MS, Name, NameHash
 use serde::{Deserialize, Serialize};
 
 use super::file_cache::{CachedFile, FileCache, UnfinishedChanges};
-use crate::Page;
+use crate::ListingPage;
 use demand::{Miss, NameDemand};
 use names::{CachedName, KnownNames, NameKey};
 use paths::PathDemand;
@@ -205,7 +205,7 @@ impl CachedDirectory {
 
     /// Up to `limit` names after a position, if the lease has not ended. `None` unless the cache
     /// has the next name, or knows that there is none.
-    fn list_names(&self, after: Option<&DirectoryCursor>, limit: usize) -> Option<Page> {
+    fn list_names(&self, after: Option<&DirectoryCursor>, limit: usize) -> Option<ListingPage> {
         self.changing.is_empty().then_some(())?;
         let last = self.names.end_of_range(first_hash(after))?;
         let (mut entries, mut more) = (Vec::new(), last != HashRange::ALL.last);
@@ -228,7 +228,7 @@ impl CachedDirectory {
                 }
             }
         }
-        (!entries.is_empty() || !more).then_some(Page { entries, more })
+        (!entries.is_empty() || !more).then_some(ListingPage { entries, more })
     }
 
     /// What the cache lacks for a use, even if the lease lasts.
@@ -350,7 +350,7 @@ impl DirectoryCache {
         dir: InodeId,
         after: Option<&DirectoryCursor>,
         limit: usize,
-    ) -> Option<Page> {
+    ) -> Option<ListingPage> {
         let mut page = self.leased_dir(now, dir)?.list_names(after, limit)?;
         for ListEntry { dentry, .. } in &mut page.entries {
             self.files.unpack_file(dentry.inode);

@@ -2,7 +2,7 @@
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    ChangeInput, CommittedFile, NewDentry, Replace, ShardChange as C, ShardReply, Touched,
+    Alteration, ChangeRequest, CommittedFile, NewDentry, Replace, ShardChange as C, ShardReply,
 };
 use eggs_proto::{InodeId, Name};
 
@@ -164,44 +164,31 @@ impl ChangeScope {
     fn of_change(change: &C) -> Self {
         let footprint = change.footprint();
         let (mut file, mut source, mut gone) = (footprint.file, None, RemovedDirectory::None);
-        let parts = match (change, footprint.touched, footprint.input) {
-            // The cache has had the changes of a batch since they were queued.
-            (C::Delegate(_) | C::Delegation(_) | C::RenewDraft(_), _, _) => Vec::new(),
-            (C::UpdateSnapshot(update), _, _) if update.alters_catalog() => {
-                vec![(update.snapshot.tree, Vec::new())]
+        let parts = match footprint.alteration {
+            Alteration::Nothing | Alteration::Claim(_) => Vec::new(),
+            Alteration::Attributes(dir) | Alteration::Catalog(dir) => vec![(dir, Vec::new())],
+            Alteration::Entry(dir, name) => vec![(dir, vec![name.clone()])],
+            Alteration::PublishedDraft(entry, draft) => {
+                file = Some(draft);
+                vec![part_of(entry)]
             }
-            (_, Touched::None, _) => Vec::new(),
-            (
-                C::SaveDraft(_)
-                | C::SetAttributes(_)
-                | C::SetXattr(_)
-                | C::RemoveXattr(_)
-                | C::SetPolicy(_)
-                | C::ClearPolicy(_),
-                Touched::One(dir),
-                _,
-            ) => vec![(dir, Vec::new())],
-            (C::EndDraft(end), _, _) => {
-                file = Some(end.file);
-                end.new_name.iter().map(part_of).collect()
+            Alteration::Rename([(dir, old), (target, new)]) => {
+                let (old, new) = (old.clone(), new.clone());
+                source = Some(EntryName {
+                    dir,
+                    name: old.clone(),
+                });
+                match dir == target {
+                    true => vec![(dir, vec![old, new])],
+                    false => vec![(dir, vec![old]), (target, vec![new])],
+                }
             }
-            (C::HardLink(link), _, _) => vec![(link.dir, vec![link.name.clone()])],
-            (C::Rename(rename), _, _) => {
-                let (dir, name) = (rename.dir, rename.source.clone());
-                source = Some(EntryName { dir, name });
-                vec![(dir, vec![rename.source.clone(), rename.target.clone()])]
+            Alteration::RemovedDirectory(entry, dir) => {
+                gone = RemovedDirectory::One(dir);
+                vec![part_of(entry)]
             }
-            (C::MoveFile(moved), _, _) => {
-                source = Some(moved.source.clone());
-                vec![part_of(&moved.source), part_of(&moved.target)]
-            }
-            (C::RemoveSubdirectory(remove), _, _) => {
-                gone = RemovedDirectory::One(remove.dir);
-                vec![part_of(&remove.entry)]
-            }
-            (_, _, ChangeInput::Entry(dir, name)) => vec![(dir, vec![name.clone()])],
-            // Other changes without a name come from servers and collectors.
-            (_, _, _) => {
+            // Only servers and collectors send these, so the cache need not follow them closely.
+            Alteration::Directory(_) | Alteration::Anything => {
                 gone = RemovedDirectory::Any;
                 Vec::new()
             }

@@ -15,7 +15,7 @@ use super::directory_cache::{
     WantedLease,
 };
 use super::{DirectoryLeases, QueueNeed, boot_time};
-use crate::Page;
+use crate::ListingPage;
 use crate::client::{Client, Inner};
 use crate::raw::QUERY_ATTEMPT;
 
@@ -95,7 +95,7 @@ impl Client {
         dir: InodeId,
         after: Option<&DirectoryCursor>,
         limit: u32,
-    ) -> Option<Page> {
+    ) -> Option<ListingPage> {
         let inner = &self.inner;
         inner
             .ensure_lease(dir, DirectoryUse::Listing(after), self.deadline())

@@ -3,7 +3,7 @@
 use eggs_cluster::Deadline;
 use eggs_proto::cdc::{CdcOperation, EntryName, RemovalCondition};
 use eggs_proto::shard::{
-    DirectoryInfo, MakeSubdirectory, NewTransient, RemoveSubdirectory, ShardQuery,
+    DescribeAtLevel, DirectoryInfo, MakeSubdirectory, NewTransient, RemoveSubdirectory,
 };
 use eggs_proto::{
     AclKind, EncodedAcl, InodeId, InodeKind, KEPT_SETTINGS, Name, NewAttributes, Ownership,
@@ -179,7 +179,8 @@ impl Inner {
         dir: InodeId,
         deadline: Deadline,
     ) -> Result<DirectoryInfo, ClientError> {
-        let query = ShardQuery::directory(dir, self.cluster.map().level);
+        let level = self.cluster.map().level;
+        let query = DescribeAtLevel { dir, level };
         self.query(dir.shard(), query, deadline).await
     }
 }

@@ -1,23 +1,14 @@
 //! Extents of a file.
 
 use eggs_cluster::Deadline;
-use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{ContentStamp, Cookie, Extent, InodeId, LIST_ENTRIES_MAX};
+use eggs_proto::shard::{ExtentPage, ListExtents};
+use eggs_proto::{Cookie, Extent, InodeId, LIST_ENTRIES_MAX};
 
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
-use crate::raw::shard::unexpected_reply;
 
 /// Number of extents per request.
 pub(crate) const EXTENTS_LIMIT: u32 = 64;
-
-/// Some consecutive extents of a file.
-#[derive(Debug)]
-pub(crate) struct ExtentPage {
-    pub(crate) extents: Vec<Extent>,
-    pub(crate) more: bool,
-    pub(crate) content: ContentStamp,
-}
 
 /// The content whose extents are wanted.
 #[derive(Clone, Copy, Debug)]
@@ -39,33 +30,17 @@ impl ExtentSource {
         }
     }
 
-    fn query(self, offset: u64, limit: u32) -> ShardQuery {
+    fn query(self, offset: u64, limit: u32) -> ListExtents {
         let file = self.file;
         // A frozen file has one version, so both forms of the query share their cached answer.
         let is_implied = |version: &InodeId| file.is_frozen() && *version == file;
-        ShardQuery::Extents {
+        ListExtents {
             file,
             offset,
             limit,
             cookie: self.cookie,
             version: self.version.filter(|version| !is_implied(version)),
         }
-    }
-
-    fn to_page(self, reply: ShardReply) -> Result<ExtentPage, ClientError> {
-        let ShardReply::Extents {
-            extents,
-            more,
-            content,
-        } = reply
-        else {
-            return Err(unexpected_reply(self.file.shard()));
-        };
-        Ok(ExtentPage {
-            extents,
-            more,
-            content,
-        })
     }
 }
 
@@ -103,9 +78,8 @@ impl Inner {
         offset: u64,
         deadline: Deadline,
     ) -> Result<ExtentPage, ClientError> {
-        let reply =
-            self.query_and_cache(source.file, source.query(offset, EXTENTS_LIMIT), deadline);
-        source.to_page(reply.await?)
+        self.query_and_cache(source.file, source.query(offset, EXTENTS_LIMIT), deadline)
+            .await
     }
 
     /// The same with as many extents as one reply holds.
@@ -116,7 +90,7 @@ impl Inner {
         deadline: Deadline,
     ) -> Result<ExtentPage, ClientError> {
         let query = source.query(offset, LIST_ENTRIES_MAX);
-        source.to_page(self.query_and_cache(source.file, query, deadline).await?)
+        self.query_and_cache(source.file, query, deadline).await
     }
 
     /// Returns the first extents of a file. Those of a frozen file may be cached, and outdated.
@@ -125,7 +99,7 @@ impl Inner {
         source: ExtentSource,
         deadline: Deadline,
     ) -> Result<ExtentPage, ClientError> {
-        let reply = self.query_cached(source.file, source.query(0, EXTENTS_LIMIT), deadline);
-        source.to_page(reply.await?)
+        self.query_cached(source.file, source.query(0, EXTENTS_LIMIT), deadline)
+            .await
     }
 }

@@ -1,9 +1,8 @@
 //! Versions of one name.
 
-use eggs_proto::shard::{OldVersion, VersionKey};
+use eggs_proto::shard::{OldVersion, VersionKey, VersionPage};
 use eggs_proto::{InodeId, InvalidArgument, Name, Refusal, Time};
 
-use super::versions::VersionPage;
 use crate::client::Client;
 use crate::error::ClientError;
 

@@ -1,34 +1,14 @@
 //! Directory listings.
 
-use eggs_proto::shard::{Dentry, DirectoryCursor, ListEntry, ShardQuery, ShardReply};
+use eggs_proto::shard::{Dentry, DirectoryCursor, ListDirectory, ListEntry, ListingPage};
 use eggs_proto::{InodeId, LIST_ENTRIES_MAX};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected_reply;
 
 /// Number of concurrent requests for attributes from other shards.
 const STATS_IN_FLIGHT: usize = 32;
-
-/// One page of a directory listing.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Page {
-    /// The entries, ordered by hash and then by name.
-    pub entries: Vec<ListEntry>,
-    /// True if there may be more entries.
-    pub more: bool,
-}
-
-impl Page {
-    /// Returns the position after this page, for the next call of [`Client::list`].
-    pub fn cursor(&self) -> Option<DirectoryCursor> {
-        self.entries.last().map(|last| DirectoryCursor {
-            hash: last.hash,
-            name: Some(last.name.clone()),
-        })
-    }
-}
 
 impl Client {
     /// Lists at most `limit` entries after a position; `None` starts at the beginning.
@@ -60,14 +40,10 @@ impl Client {
         dir: InodeId,
         after: Option<DirectoryCursor>,
         limit: u32,
-    ) -> Result<Page, ClientError> {
+    ) -> Result<ListingPage, ClientError> {
         let limit = limit.clamp(1, LIST_ENTRIES_MAX);
-        let query = ShardQuery::List { dir, after, limit };
-        let reply = self.inner.query_cached(dir, query, self.deadline()).await?;
-        let ShardReply::Listing { entries, more } = reply else {
-            return Err(unexpected_reply(dir.shard()));
-        };
-        Ok(Page { entries, more })
+        let query = ListDirectory { dir, after, limit };
+        self.inner.query_cached(dir, query, self.deadline()).await
     }
 
     /// Like [`Client::list`], but fetches the attributes of all entries.
@@ -81,8 +57,8 @@ impl Client {
         dir: InodeId,
         after: Option<DirectoryCursor>,
         limit: u32,
-    ) -> Result<Page, ClientError> {
-        let Page { mut entries, more } = self.list(dir, after, limit).await?;
+    ) -> Result<ListingPage, ClientError> {
+        let ListingPage { mut entries, more } = self.list(dir, after, limit).await?;
         let mut stats = Vec::new();
         for entry in &mut entries {
             if entry.dentry.attributes.is_none() {
@@ -92,7 +68,7 @@ impl Client {
         let stats = stream::iter(stats).buffer_unordered(STATS_IN_FLIGHT);
         stats.try_collect::<()>().await?;
         entries.retain(|entry| entry.dentry.attributes.is_some());
-        Ok(Page { entries, more })
+        Ok(ListingPage { entries, more })
     }
 
     /// Fetches the attributes of a dentry. Leaves them out if its inode no longer exists.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks, ShardQuery};
+use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks, TestLock};
 use eggs_proto::{DRAFT_RENEW_MS, InodeId, Refusal};
 use tokio::sync::oneshot;
 
@@ -43,7 +43,7 @@ impl Client {
         client: u64,
         wanted: LockRange,
     ) -> Result<Option<LockRange>, ClientError> {
-        let query = ShardQuery::TestLock {
+        let query = TestLock {
             file,
             client,
             wanted,

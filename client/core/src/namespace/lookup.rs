@@ -1,12 +1,11 @@
 //! Looking up names and attributes.
 
 use eggs_cluster::Deadline;
-use eggs_proto::shard::{Dentry, ShardQuery, ShardReply};
+use eggs_proto::shard::{Dentry, LookupName, StatInode, WalkPath, WalkedPath};
 use eggs_proto::{Attributes, InodeId, Name, Refusal};
 
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
-use crate::raw::shard::unexpected_reply;
 
 /// How often a lookup restarts because the inode was removed right after its name was read.
 const RACES_MAX: u32 = 8;
@@ -66,11 +65,11 @@ impl Inner {
         deadline: Deadline,
     ) -> Result<Dentry, ClientError> {
         let query_stamp = self.query_stamp();
-        let query = ShardQuery::Lookup {
+        let query = LookupName {
             dir,
             name: name.clone(),
         };
-        let answer: Result<Dentry, _> = self.query_cached(dir, query, deadline).await;
+        let answer = self.query_cached(dir, query, deadline).await;
         if matches!(answer, Ok(_) | Err(ClientError::Refused(Refusal::NotFound))) {
             self.learn_name(dir, name, query_stamp, answer.as_ref().ok());
         }
@@ -88,13 +87,13 @@ impl Inner {
         deadline: Deadline,
     ) -> Result<Vec<Dentry>, ClientError> {
         let count = names.len();
-        let query = ShardQuery::Walk { dir, names };
-        let reply = self.query_cached(dir, query, deadline).await?;
-        let ShardReply::Walked { dentries, refusal } = reply else {
-            return Err(unexpected_reply(dir.shard()));
-        };
+        let query = WalkPath { dir, names };
+        let WalkedPath { dentries, refusal } = self.query_cached(dir, query, deadline).await?;
         if dentries.is_empty() || dentries.len() > count {
-            return Err(unexpected_reply(dir.shard()));
+            return Err(ClientError::from_shard(
+                dir.shard(),
+                "a walk of the wrong length",
+            ));
         }
         match refusal {
             None | Some(Refusal::Locked) => Ok(dentries),
@@ -111,7 +110,7 @@ impl Inner {
             return Ok(attributes);
         }
         let query_stamp = self.query_stamp();
-        let query = ShardQuery::Stat { inode };
+        let query = StatInode { inode };
         let attributes = self.query_cached(inode, query, deadline).await?;
         if inode.is_directory() {
             self.learn_attributes(query_stamp, &attributes);

@@ -25,10 +25,9 @@ mod versions;
 mod xattr;
 
 pub use attributes::own_attributes;
-pub(crate) use extents::{ExtentPage, ExtentSource};
+pub(crate) use extents::ExtentSource;
 pub use history::was_shown;
 pub(crate) use history::{held_at, is_kept};
-pub use listing::Page;
 
 pub use locks::CommitTurn;
 pub(crate) use placement::DirectoryPlacement;
@@ -38,4 +37,3 @@ pub(crate) use quota::QuotaCache;
 pub use rename::RenameEntry;
 pub(crate) use statistics::StatisticsCache;
 pub use statistics::{ClassStatistics, Statistics};
-pub use versions::VersionPage;

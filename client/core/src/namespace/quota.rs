@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::raw::shard::shard_reply;
 use eggs_cluster::{ExpiringMap, GroupCall};
 use eggs_proto::registry::SetQuota;
-use eggs_proto::shard::{ListEntry, ShardCall, ShardReply, ShardRequest};
+use eggs_proto::shard::{ListEntry, ShardCall, ShardRequest};
 use eggs_proto::snapshot::CATALOG_NAME;
 use eggs_proto::{DEPTH_MAX, InodeId, Name, QuotaCharge, QuotaLimits, QuotaUse, Refusal};
 
@@ -13,7 +14,6 @@ use crate::client::Client;
 use crate::error::ClientError;
 use crate::leases::QueueNeed;
 use crate::raw::QUERY_ATTEMPT;
-use crate::raw::shard::unexpected_reply;
 
 /// For how long a writer uses the quotas that a shard has told.
 const QUOTAS_LIFETIME: Duration = Duration::from_millis(500);
@@ -39,9 +39,7 @@ impl Client {
         let (shard, request) = (dir.shard(), ShardRequest::Quotas(dir));
         let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
         let reply = Box::pin(self.inner.cluster.call_group(&call, self.deadline()));
-        let ShardReply::Quotas(quotas) = reply.await? else {
-            return Err(unexpected_reply(shard));
-        };
+        let quotas: Vec<QuotaUse> = shard_reply(shard, reply.await?)?;
         self.inner
             .quotas
             .insert(dir, quotas.clone(), QUOTAS_LIFETIME);

@@ -1,7 +1,7 @@
 //! Renaming.
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
-use eggs_proto::shard::{MoveFile, RenameDentry, Replace, ShardQuery, ShardReply};
+use eggs_proto::shard::{LookupName, MoveFile, RenameDentry, Replace};
 use eggs_proto::{InodeId, Refusal};
 
 use crate::client::Client;
@@ -34,11 +34,11 @@ impl Client {
             // A restricted client must know where its open files are. Best effort: they may be
             // renamed again already.
             for EntryName { dir, name } in [&entry.target, &entry.source] {
-                let lookup = ShardQuery::Lookup {
+                let lookup = LookupName {
                     dir: *dir,
                     name: name.clone(),
                 };
-                let _: Result<ShardReply, _> = self.shard_query(dir.shard(), lookup).await;
+                let _notes_the_place = self.shard_query(dir.shard(), lookup).await;
             }
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! What people have attached to a directory itself (ADR 123).
 
-use eggs_proto::shard::ShardQuery;
+use eggs_proto::shard::GetDirectorySettings;
 use eggs_proto::{DirectorySetting, DirectorySettings, InodeId, KEPT_SETTINGS};
 
 use crate::client::Client;
@@ -14,7 +14,7 @@ impl Client {
     /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn directory_settings(&self, dir: InodeId) -> Result<DirectorySettings, ClientError> {
         if self.map().level.permits(&KEPT_SETTINGS) {
-            return (self.shard_query(dir.shard(), ShardQuery::Settings { dir })).await;
+            return (self.shard_query(dir.shard(), GetDirectorySettings { dir })).await;
         }
         let (info, catalog) =
             futures::try_join!(self.directory_info(dir), self.snapshot_catalog(dir))?;

@@ -1,6 +1,6 @@
 //! Directory listings in the order of names.
 
-use eggs_proto::shard::{ShardQuery, SortedEntry, SortedListing, SortedPage};
+use eggs_proto::shard::{SortedEntry, SortedListing, SortedPage};
 use eggs_proto::{InodeId, Refusal, XattrName};
 use futures::future::try_join;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -22,7 +22,7 @@ impl Client {
     /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn list_sorted(&self, mut listing: SortedListing) -> Result<SortedPage, ClientError> {
         loop {
-            let query = ShardQuery::ListSorted(listing.clone());
+            let query = listing.clone();
             let page = self.inner.query_cached(listing.dir, query, self.deadline());
             let mut page: SortedPage = page.await?;
             let next = page.entries.last().map(SortedEntry::next_from);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_cluster::Deadline;
-use eggs_proto::shard::{ShardQuery, Usage};
+use eggs_proto::shard::{GetUsage, Usage};
 use eggs_proto::{ClusterMap, DiskState, SHARD_COUNT, ShardId, StorageClass};
 use futures::stream::{self, StreamExt as _};
 use parking_lot::Mutex;
@@ -107,7 +107,7 @@ impl Client {
     async fn ask_shards(&self) -> BTreeMap<ShardId, Usage> {
         let deadline = Deadline::after(self.timeout.min(TIMEOUT));
         let answers = stream::iter(ShardId::all().map(|shard| async move {
-            let usage = self.inner.query(shard, ShardQuery::Usage, deadline).await;
+            let usage = self.inner.query(shard, GetUsage, deadline).await;
             Some((shard, usage.ok()?))
         }));
         let answers: Vec<_> = answers.buffer_unordered(SHARDS_IN_FLIGHT).collect().await;

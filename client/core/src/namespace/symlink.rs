@@ -1,11 +1,10 @@
 //! Symlinks.
 
-use eggs_proto::shard::{CreateSymlink, ShardQuery, ShardReply};
+use eggs_proto::shard::{CreateSymlink, ReadLink, SymlinkTarget};
 use eggs_proto::{Attributes, InodeId, Name, NewAttributes, SpecialKind};
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected_reply;
 
 impl Client {
     /// Creates a symlink and returns its inode. The target may have up to 4,095 bytes.
@@ -47,11 +46,9 @@ impl Client {
     /// `NotFound`, `IsDirectory`, `Invalid` for a regular or special file. Also the
     /// [common errors](crate#errors). A retry is safe.
     pub async fn read_link(&self, inode: InodeId) -> Result<Vec<u8>, ClientError> {
-        let query = ShardQuery::ReadLink { inode };
+        let query = ReadLink { inode };
         let reply = self.inner.query_cached(inode, query, self.deadline());
-        let ShardReply::Target(target) = reply.await? else {
-            return Err(unexpected_reply(inode.shard()));
-        };
+        let SymlinkTarget(target) = reply.await?;
         self.inner.report_use(inode).await;
         Ok(target)
     }

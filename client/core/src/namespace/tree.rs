@@ -1,7 +1,7 @@
 //! Totals of a directory tree.
 
 use eggs_proto::InodeId;
-use eggs_proto::shard::ShardQuery;
+use eggs_proto::shard::GetTreeTotals;
 use eggs_proto::tree::TreeTotals;
 
 use crate::client::Client;
@@ -16,7 +16,7 @@ impl Client {
     /// # Errors
     /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn tree_totals(&self, dir: InodeId) -> Result<TreeTotals, ClientError> {
-        let query = ShardQuery::Tree { dir };
+        let query = GetTreeTotals { dir };
         self.shard_query(dir.shard(), query).await
     }
 }

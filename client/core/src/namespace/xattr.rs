@@ -1,11 +1,10 @@
 //! Extended attributes.
 
-use eggs_proto::shard::{RemoveXattr, SetXattr, ShardQuery, ShardReply};
+use eggs_proto::shard::{GetXattr, ListXattrs, RemoveXattr, SetXattr};
 use eggs_proto::{AclKind, Attributes, EncodedAcl, InodeId, Refusal, Xattr, XattrMode, XattrName};
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected_reply;
 
 impl Client {
     /// Returns the value of an extended attribute.
@@ -14,12 +13,9 @@ impl Client {
     /// `NotFound`, `NoAttribute`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn xattr(&self, inode: InodeId, name: &XattrName) -> Result<Vec<u8>, ClientError> {
         let name = name.clone();
-        let query = ShardQuery::GetXattr { inode, name };
+        let query = GetXattr { inode, name };
         let reply = self.inner.query_cached(inode, query, self.deadline());
-        match reply.await? {
-            ShardReply::Xattr(value) => Ok(value),
-            _other => Err(unexpected_reply(inode.shard())),
-        }
+        Ok(reply.await?.0)
     }
 
     /// Returns an ACL of an inode with these attributes. That takes a request only if it has one.
@@ -46,7 +42,7 @@ impl Client {
     /// `NotFound` if the inode does not exist. Also the [common errors](crate#errors). A retry is
     /// safe.
     pub async fn xattrs(&self, inode: InodeId) -> Result<Vec<Xattr>, ClientError> {
-        let query = ShardQuery::ListXattrs { inode };
+        let query = ListXattrs { inode };
         self.inner.query_cached(inode, query, self.deadline()).await
     }
 

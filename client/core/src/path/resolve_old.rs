@@ -5,7 +5,7 @@
 //! changed.
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{Dentry, OldVersion, ShardQuery};
+use eggs_proto::shard::{Dentry, LookupName, OldVersion};
 use eggs_proto::{InodeId, Name, Refusal, Time};
 
 use super::walk::{PathStep, PathWalk};
@@ -136,7 +136,7 @@ impl Client {
         dir: InodeId,
         name: Name,
     ) -> Result<Versions, ClientError> {
-        let query = ShardQuery::Lookup {
+        let query = LookupName {
             dir,
             name: name.clone(),
         };

@@ -4,9 +4,13 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use eggs_proto::block::{BlockRange, BlockRefusal, BlockReply, BlockRequest, BlockResult};
+use eggs_cluster::{decode_reply, extract_reply};
+use eggs_proto::block::{
+    BlockRange, BlockRefusal, BlockReply, BlockRequest, BlockResult, DiskRequest, PageChecksums,
+    ReadBlock,
+};
 use eggs_proto::trouble::{PathFault, Trouble};
-use eggs_proto::{BlockId, Checksum, DiskId, MessageKind, decode, encode};
+use eggs_proto::{BlockId, Checksum, DiskId, MessageKind, encode};
 use eggs_rpc::{CallProgress, Payload, RpcError, Target};
 use eggs_trace::fallible_step;
 
@@ -23,35 +27,30 @@ impl Client {
     /// # Errors
     /// [`ClientError::Block`] with the disk's refusal, [`ClientError::UnknownDisk`]. Also the
     /// [common errors](crate#errors). A retry is safe.
-    pub async fn block_request(
+    pub async fn block_request<R: DiskRequest>(
         &self,
         disk_id: DiskId,
-        request: BlockRequest,
+        request: R,
         payload: Bytes,
-    ) -> Result<(BlockReply, Bytes), ClientError> {
-        let timeout = self.timeout.min(BLOCK_ATTEMPT * 4);
-        self.inner
-            .call_block(
-                disk_id,
-                &request,
-                payload,
-                timeout,
-                &CallProgress::default(),
-            )
+    ) -> Result<(R::Reply, Bytes), ClientError> {
+        let (timeout, progress) = (self.timeout.min(BLOCK_ATTEMPT * 4), CallProgress::default());
+        (self.inner)
+            .call_block(disk_id, request, payload, timeout, &progress)
             .await
     }
 }
 
 impl Inner {
     /// Sends one request, without retries. Records an unreachable disk as failed.
-    pub(crate) async fn call_block(
+    pub(crate) async fn call_block<R: DiskRequest>(
         &self,
         disk_id: DiskId,
-        request: &BlockRequest,
+        request: R,
         payload: impl Into<Payload>,
         timeout: Duration,
         progress: &CallProgress,
-    ) -> Result<(BlockReply, Bytes), ClientError> {
+    ) -> Result<(R::Reply, Bytes), ClientError> {
+        let request = &request.into();
         let asking = async {
             let target = self.target_of(disk_id)?;
             let body = Bytes::from(encode(request));
@@ -60,13 +59,13 @@ impl Inner {
                 .call(target, MessageKind::Block, timeout, body, payload)
                 .await
                 .map_err(|error| self.record_failure(disk_id, &error))?;
-            let answer = self.decode_reply(disk_id, &reply.body)?;
+            let answer = self.decode_answer(disk_id, &reply.body)?;
             Ok((answer, reply.payload))
         };
         fallible_step(|| request_name(disk_id, request), asking).await
     }
 
-    /// Sends one request whose reply payload fills `parts`. Returns no parts if its length differs.
+    /// Sends one read whose reply payload fills `parts`. Returns no parts if its length differs.
     pub(crate) async fn call_block_into(
         &self,
         disk_id: DiskId,
@@ -74,7 +73,7 @@ impl Inner {
         parts: Vec<BytesMut>,
         timeout: Duration,
         progress: &CallProgress,
-    ) -> Result<(BlockReply, Option<Vec<BytesMut>>), ClientError> {
+    ) -> Result<(PageChecksums, Option<Vec<BytesMut>>), ClientError> {
         let asking = async {
             let target = self.target_of(disk_id)?;
             let body = Bytes::from(encode(request));
@@ -83,7 +82,7 @@ impl Inner {
                 .call_into(target, MessageKind::Block, timeout, body, parts)
                 .await
                 .map_err(|error| self.record_failure(disk_id, &error))?;
-            let answer = self.decode_reply(disk_id, &filled.body)?;
+            let answer = self.decode_answer(disk_id, &filled.body)?;
             Ok((answer, filled.parts))
         };
         fallible_step(|| request_name(disk_id, request), asking).await
@@ -103,13 +102,13 @@ impl Inner {
             pages,
             checksum,
         } = self.block_range(block, checksum, pages);
-        BlockRequest::Read {
+        BlockRequest::Read(ReadBlock {
             disk_id,
             block,
             page,
             pages,
             checksum,
-        }
+        })
     }
 
     pub(crate) fn block_range(
@@ -155,29 +154,22 @@ impl Inner {
         no_answer(disk_id, error)
     }
 
-    fn decode_reply(&self, disk_id: DiskId, body: &[u8]) -> Result<BlockReply, ClientError> {
-        match decode::<BlockResult>(body) {
-            Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(refusal)) => {
-                if refusal == BlockRefusal::WrongDisk {
-                    self.cluster.refresh_soon();
-                }
-                Err(ClientError::Block { disk_id, refusal })
-            }
-            Err(_) => Err(unexpected_reply(disk_id)),
+    fn decode_answer<T: TryFrom<BlockReply>>(
+        &self,
+        disk_id: DiskId,
+        body: &[u8],
+    ) -> Result<T, ClientError> {
+        let answer: BlockResult = decode_reply(format_args!("disk {disk_id}"), body)?;
+        if answer == Err(BlockRefusal::WrongDisk) {
+            self.cluster.refresh_soon();
         }
+        let reply = answer.map_err(|refusal| ClientError::Block { disk_id, refusal })?;
+        Ok(extract_reply(format_args!("disk {disk_id}"), reply)?)
     }
 }
 
 fn request_name(disk_id: DiskId, request: &BlockRequest) -> String {
     format!("disk {disk_id} {}", request.kind())
-}
-
-/// The reply does not match the request.
-pub(crate) fn unexpected_reply(disk_id: DiskId) -> ClientError {
-    ClientError::Protocol {
-        what: format!("disk {disk_id}"),
-    }
 }
 
 fn no_answer(disk_id: DiskId, error: &RpcError) -> ClientError {

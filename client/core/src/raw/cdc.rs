@@ -1,9 +1,9 @@
 //! Requests to the CDC.
 
-use eggs_cluster::GroupCall;
+use eggs_cluster::{GroupCall, extract_reply};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, CdcStatus};
 use eggs_proto::fsck::CdcFsckPage;
-use eggs_proto::{Refusal, RequestId, TransactionId};
+use eggs_proto::{GroupId, Refusal, RequestId, TransactionId};
 
 use super::lock_wait::LockWait;
 use super::{QUERY_ATTEMPT, TRANSACTION_ATTEMPT};
@@ -49,7 +49,7 @@ impl Client {
             match answer {
                 Err(ClientError::Refused(Refusal::Locked))
                     if lock_wait.back_off(deadline).await => {}
-                decided => return expect_reply(decided?),
+                decided => return Ok(extract_reply(GroupId::CDC, decided?)?),
             }
         }
     }
@@ -81,13 +81,11 @@ impl Client {
         request: &CdcRequest,
     ) -> Result<T, ClientError> {
         let call = GroupCall::to_cdc(request, QUERY_ATTEMPT);
-        let answer = self.inner.cluster.call_group(&call, self.deadline());
-        expect_reply(answer.await?)
+        let reply: CdcReply = self
+            .inner
+            .cluster
+            .call_group(&call, self.deadline())
+            .await?;
+        Ok(extract_reply(GroupId::CDC, reply)?)
     }
-}
-
-fn expect_reply<T: TryFrom<CdcReply>>(reply: CdcReply) -> Result<T, ClientError> {
-    reply.try_into().map_err(|_| ClientError::Protocol {
-        what: "the CDC".to_owned(),
-    })
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use eggs_cluster::{ClusterClient, Deadline, GroupCall, GroupError, ReplicaChoice};
+use eggs_cluster::{ClusterClient, Deadline, GroupCall, GroupError, ReplicaChoice, extract_reply};
 use eggs_proto::shard::{
-    ChangeRequest, FilePlace, QueryRoute, QuietShard, Recall, RecallRequest, ShardCall,
-    ShardChange, ShardQuery, ShardReply, ShardRequest, Urgency,
+    ChangeRequest, FilePlace, QueryInput, QueryRequest, QueryRoute, QuietShard, Recall,
+    RecallRequest, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest, Urgency,
 };
 use eggs_proto::{GroupId, InodeId, Refusal, ShardId};
 use futures::future::BoxFuture;
@@ -14,9 +14,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::lock_wait::LockWait;
 use super::{CHANGE_ATTEMPT, FSCK_ATTEMPT, QUERY_ATTEMPT};
+use crate::ReadFrom;
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
-use crate::{ReadFrom, places};
 
 impl Client {
     /// Returns the quiesced shards, with one request to each process that leads any shard.
@@ -50,16 +50,16 @@ impl Client {
         futures::future::join_all(asking).await.concat()
     }
 
-    /// Sends a linearizable read to a shard and returns the reply that belongs to it, or any as a
-    /// [`ShardReply`]. Waits while a transaction locks the name.
+    /// Sends a linearizable read to a shard and returns the reply to this kind of query. Waits
+    /// while a transaction locks the name.
     ///
     /// # Errors
     /// The refusals of the query. Also the [common errors](crate#errors). A retry is safe.
-    pub async fn shard_query<T: TryFrom<ShardReply>>(
+    pub async fn shard_query<Q: QueryRequest>(
         &self,
         shard: ShardId,
-        query: ShardQuery,
-    ) -> Result<T, ClientError> {
+        query: Q,
+    ) -> Result<Q::Reply, ClientError> {
         self.inner.query(shard, query, self.deadline()).await
     }
 
@@ -81,14 +81,14 @@ impl Client {
 }
 
 impl Inner {
-    pub(crate) async fn query<T: TryFrom<ShardReply>>(
+    pub(crate) async fn query<Q: QueryRequest>(
         &self,
         shard: ShardId,
-        query: ShardQuery,
+        query: Q,
         deadline: Deadline,
-    ) -> Result<T, ClientError> {
-        let reply = self.any_query(shard, query, deadline).await?;
-        reply.try_into().map_err(|_| unexpected_reply(shard))
+    ) -> Result<Q::Reply, ClientError> {
+        let reply = self.any_query(shard, query.into(), deadline).await?;
+        shard_reply(shard, reply)
     }
 
     fn any_query(
@@ -102,7 +102,7 @@ impl Inner {
                 return self.send_query(shard, query, deadline).await;
             };
             let reply = Box::pin(self.send_query(shard, query.clone(), deadline)).await?;
-            places.learn_names(&query, &reply);
+            places.learn_reply(Some(&query), &reply);
             Ok(reply)
         })
     }
@@ -113,23 +113,23 @@ impl Inner {
         query: ShardQuery,
         deadline: Deadline,
     ) -> Result<ShardReply, ClientError> {
-        let is_fsck = matches!(
-            query,
-            ShardQuery::Fsck { .. } | ShardQuery::FsckTrees { .. }
-        );
-        let attempt = if is_fsck { FSCK_ATTEMPT } else { QUERY_ATTEMPT };
+        let input = query.footprint().input;
+        let attempt = match input == QueryInput::Check {
+            true => FSCK_ATTEMPT,
+            false => QUERY_ATTEMPT,
+        };
         let holder = self.delegation_holder(shard);
-        if let Some(dir) = holder.and(query.subject()).filter(|it| it.is_directory()) {
-            self.await_queue_for_query(dir, &query).await;
+        if holder.is_some() {
+            self.await_queue_for_query(input).await;
         }
-        let place = query.subject().and_then(|file| self.place_of(file));
+        let place = input.subject().and_then(|file| self.place_of(file));
         let (replica, route) = match (holder, self.config.read_from) {
             // Only the leader checks the place of a restricted client's file.
             _ if place.is_some() => (ReplicaChoice::Leader, QueryRoute::Leader),
             (Some(holder), _) => (ReplicaChoice::Leader, QueryRoute::DelegationHolder(holder)),
             (None, ReadFrom::Leader) => (ReplicaChoice::Leader, QueryRoute::Leader),
             (None, ReadFrom::Any) => {
-                let subject_id = query.subject().map_or(0, InodeId::get);
+                let subject_id = input.subject().map_or(0, InodeId::get);
                 let replica = ReplicaChoice::AnyReplica(self.preferred_replica(subject_id));
                 (replica, QueryRoute::AnyReplica)
             }
@@ -187,7 +187,7 @@ impl Inner {
         let reply = self
             .any_change(shard, change.into(), wanted, deadline)
             .await?;
-        reply.try_into().map_err(|_| unexpected_reply(shard))
+        shard_reply(shard, reply)
     }
 
     fn any_change<'a>(
@@ -207,7 +207,7 @@ impl Inner {
                 if let Some(under_way) = &under_way {
                     id.client = under_way.client;
                 }
-                let place = places::subject_of(&change).and_then(|file| self.place_of(file));
+                let place = (change.footprint().subject).and_then(|file| self.place_of(file));
                 let call_with = |urgency| {
                     let request = ShardRequest::Change {
                         id,
@@ -238,7 +238,7 @@ impl Inner {
                     under_way.record_answer(&change, &answer);
                 }
                 if let (Some(places), Ok(reply)) = (&self.places, &answer) {
-                    places.learn_written(reply);
+                    places.learn_reply(None, reply);
                 }
                 match answer {
                     Err(ClientError::Refused(Refusal::Locked))
@@ -250,11 +250,15 @@ impl Inner {
     }
 }
 
-/// The reply does not match the request.
-pub(crate) fn unexpected_reply(shard: ShardId) -> ClientError {
-    ClientError::Protocol {
-        what: GroupId::of_shard(shard).to_string(),
-    }
+/// Takes the reply that a request expects out of any reply of a shard.
+///
+/// # Errors
+/// [`ClientError::Protocol`] if the shard has sent another kind of reply.
+pub fn shard_reply<T: TryFrom<ShardReply>>(
+    shard: ShardId,
+    reply: ShardReply,
+) -> Result<T, ClientError> {
+    Ok(extract_reply(GroupId::of_shard(shard), reply)?)
 }
 
 /// Answers a recall, and waits for the next one. Returns `None` if none comes within `timeout`.
@@ -267,8 +271,5 @@ pub(crate) async fn poll_recall(
 ) -> Result<Option<Recall>, ClientError> {
     let request = ShardRequest::AwaitRecall(request);
     let call = GroupCall::to_shard(&ShardCall { shard, request }, 2 * timeout);
-    match cluster.call_group(&call, deadline).await? {
-        ShardReply::Recall(recall) => Ok(recall),
-        _other => Err(unexpected_reply(shard)),
-    }
+    shard_reply(shard, cluster.call_group(&call, deadline).await?)
 }

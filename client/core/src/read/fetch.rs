@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use eggs_cluster::Deadline;
-use eggs_proto::block::{BlockReply, BlockRequest};
+use eggs_proto::block::{BlockRequest, PageChecksums, ReadBlocks};
 use eggs_proto::{BlockState, Checksum, ExtentBlock, ExtentLayout, InodeId, PAGE_BYTES};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, sleep};
@@ -288,6 +288,7 @@ async fn fetch_blocks(
         Some(wanted) => read_pages(inner, &wanted, pieces, &transfer, deadline).await,
         None => Err(ClientError::Protocol {
             what: "a shard".to_owned(),
+            problem: "an extent with too few blocks",
         }),
     };
     FetchResult { fetches, result }
@@ -315,7 +316,7 @@ async fn read_pages(
                 inner.block_range(it.block, it.checksum, range.first..range.end)
             });
             let ranges = ranges.collect();
-            BlockRequest::ReadMany { disk_id, ranges }
+            BlockRequest::ReadMany(ReadBlocks { disk_id, ranges })
         }
     };
     let (mut parts, mut outlines) = (Vec::new(), Vec::new());
@@ -327,8 +328,8 @@ async fn read_pages(
     let call = inner.call_block_into(disk_id, &request, parts, timeout, &progress);
     let (reply, parts) = transfer.carry(deadline, call).await?;
     inner.latencies.record(began.elapsed());
-    let (BlockReply::Pages { checksums }, Some(parts)) = (reply, parts) else {
-        return Err(crate::raw::block::unexpected_reply(disk_id));
+    let (PageChecksums { checksums }, Some(parts)) = (reply, parts) else {
+        return Err(ClientError::from_disk(disk_id, "pages of the wrong length"));
     };
     let (mut checksums, mut parts) = (checksums.into_iter(), parts.into_iter());
     let all = wanted

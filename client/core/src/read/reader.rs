@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use eggs_proto::shard::ExtentPage;
 use eggs_proto::{
     ContentStamp, Cookie, Extent, ExtentBody, InodeId, InodeKind, PAGE_BYTES, Refusal,
 };
@@ -21,7 +22,7 @@ use super::segments::{ReadaheadContext, ReadaheadSegments};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::leases::KnownContent;
-use crate::namespace::{ExtentPage, ExtentSource};
+use crate::namespace::ExtentSource;
 use crate::reports::ExtentPosition;
 
 /// Number of extents to read concurrently for one call.

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use eggs_proto::shard::{
-    HeldSpacePage, ScheduleSnapshots, ScheduleThinned, ShardQuery, SnapshotUpdate, UpdateSnapshot,
+    DescribeDirectory, GetCatalog, GetSchedule, HeldSpacePage, ScheduleSnapshots, ScheduleThinned,
+    SnapshotUpdate, SumHeldSpace, UpdateSnapshot,
 };
 use eggs_proto::snapshot::{
     KeptPeriods, SnapshotCatalog, SnapshotId, SnapshotInfo, ThinnedSchedule,
@@ -13,7 +14,6 @@ use eggs_proto::{InodeId, Name, Refusal, ShardId};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::REQUESTS_IN_FLIGHT;
-use crate::DirectoryInfo;
 use crate::client::Client;
 use crate::error::ClientError;
 
@@ -24,7 +24,7 @@ impl Client {
     /// `NotFound`, `NotDirectory`, and `ReadOnly` for a directory in a snapshot. Also the
     /// [common errors](crate#errors). A retry is safe.
     pub async fn snapshot_catalog(&self, tree: InodeId) -> Result<SnapshotCatalog, ClientError> {
-        let query = ShardQuery::Catalog { tree };
+        let query = GetCatalog { tree };
         self.shard_query(tree.shard(), query).await
     }
 
@@ -98,10 +98,7 @@ impl Client {
         &self,
         tree: InodeId,
     ) -> Result<Option<ThinnedSchedule>, ClientError> {
-        match self
-            .shard_query(tree.shard(), ShardQuery::Schedule { tree })
-            .await
-        {
+        match self.shard_query(tree.shard(), GetSchedule { tree }).await {
             // A server of 0.3.0 knows neither the query nor periods.
             Err(ClientError::Refused(Refusal::Unsupported)) => {
                 Ok(self.snapshot_catalog(tree).await?.schedule.map(Into::into))
@@ -137,7 +134,7 @@ impl Client {
     async fn held_on_shard(&self, shard: ShardId) -> Result<Vec<(InodeId, TreeSums)>, ClientError> {
         let (mut trees, mut after) = (Vec::new(), None);
         loop {
-            let query = ShardQuery::HeldSpace { after };
+            let query = SumHeldSpace { after };
             let page: HeldSpacePage = self.shard_query(shard, query).await?;
             trees.extend(page.trees);
             after = page.next;
@@ -153,8 +150,8 @@ impl Client {
             if dir == top || top == InodeId::ROOT || dir == InodeId::ROOT {
                 break;
             }
-            let query = ShardQuery::Directory { dir };
-            match self.shard_query::<DirectoryInfo>(dir.shard(), query).await {
+            let query = DescribeDirectory { dir };
+            match self.shard_query(dir.shard(), query).await {
                 Ok(info) => dir = info.parent,
                 Err(error) if error.is_not_found() => break,
                 Err(error) => return Err(error),

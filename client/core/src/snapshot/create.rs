@@ -24,7 +24,6 @@ use super::{CaptureTarget, SnapshotProgress, record_tree};
 use crate::client::Client;
 use crate::cut::{ConsistentCut, CutPurpose};
 use crate::error::ClientError;
-use crate::raw::shard::unexpected_reply;
 
 const CUTS_MAX: u32 = 8;
 /// Most attempts to read a pinned state, and the pause between them. They outlast an election.
@@ -273,7 +272,7 @@ impl CaptureTarget for PinnedCluster<'_> {
         for _ in 0..READS_MAX {
             cause = match self.client.call_meta(node, &request).await {
                 Ok(Ok(MetaReply::Captured(reply))) => return Ok(reply),
-                Ok(Ok(_)) => return Err(unexpected_reply(shard)),
+                Ok(Ok(_)) => return Err(ClientError::from_shard(shard, "no captured state")),
                 Ok(Err(CallError::Refused(refusal))) => return Err(refusal.into()),
                 Ok(Err(error)) => error.to_string(),
                 Err(error) => error.to_string(),

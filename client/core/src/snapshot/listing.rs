@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    EntryDetails, FilePlace, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection, ShardQuery,
+    DescribeFrozen, EntryDetails, FilePlace, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection,
+    ListFrozen,
 };
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
 use eggs_proto::{Attributes, InodeId, Name, ShardId};
@@ -13,7 +14,6 @@ use futures::stream::BoxStream;
 use super::record::{group_by_shard, run_all};
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected_reply;
 use crate::tree::join_pages;
 
 impl Client {
@@ -43,7 +43,7 @@ impl Client {
     /// As [`Client::describe_frozen`]. A retry is safe.
     pub async fn describe_one(&self, inode: InodeId) -> Result<FrozenInode, ClientError> {
         let found = self.describe_frozen(&[inode]).await?.pop();
-        found.ok_or_else(|| unexpected_reply(inode.shard()))
+        found.ok_or_else(|| ClientError::from_shard(inode.shard(), "no frozen inode"))
     }
 
     /// Describes inodes of one shard, each given with its position.
@@ -55,10 +55,13 @@ impl Client {
         let mut found = Vec::with_capacity(wanted.len());
         while let Some(rest @ [_, ..]) = wanted.get(found.len()..) {
             let inodes = rest.iter().take(FROZEN_BATCH_MAX).map(|it| it.1).collect();
-            let query = ShardQuery::DescribeFrozen { inodes };
+            let query = DescribeFrozen { inodes };
             let page: Vec<FrozenInode> = self.shard_query(shard, query).await?;
             if page.is_empty() {
-                return Err(unexpected_reply(shard));
+                return Err(ClientError::from_shard(
+                    shard,
+                    "an empty page of frozen inodes",
+                ));
             }
             found.extend(rest.iter().map(|it| it.0).zip(page));
         }
@@ -119,7 +122,7 @@ impl Client {
     ) -> Result<FrozenPage, ClientError> {
         let (mut entries, mut next) = (Vec::new(), Some(from));
         while let Some(from) = next.take_if(|_| entries.len() < count) {
-            let query = ShardQuery::ListFrozen {
+            let query = ListFrozen {
                 dir,
                 from,
                 selection,
@@ -149,7 +152,10 @@ fn with_details(
 ) -> Result<Vec<(Name, FrozenInode)>, ClientError> {
     let describe = |entry: FrozenEntry| match entry.details {
         EntryDetails::Whole(details) => Ok((entry.name, *details)),
-        EntryDetails::Elsewhere | EntryDetails::Hashed { .. } => Err(unexpected_reply(dir.shard())),
+        EntryDetails::Elsewhere | EntryDetails::Hashed { .. } => Err(ClientError::from_shard(
+            dir.shard(),
+            "an entry without its inode",
+        )),
     };
     entries.into_iter().map(describe).collect()
 }

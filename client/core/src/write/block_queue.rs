@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use eggs_proto::block::{BlockReply, BlockRequest, WriteOrder};
+use eggs_proto::block::{WriteBlocks, WriteOrder};
 use eggs_proto::{DiskId, MacTag, WRITE_BLOCKS_MAX};
 use eggs_rpc::{CallProgress, Payload};
 use parking_lot::Mutex;
@@ -18,7 +18,6 @@ use tokio_util::sync::CancellationToken;
 use super::upload_groups::UploadGroups;
 use crate::client::Inner;
 use crate::error::ClientError;
-use crate::raw::block::unexpected_reply;
 
 /// Larger blocks get a file and a flush of their own, so they gain nothing.
 pub(super) const QUEUED_BYTES_MAX: usize = 64 << 10;
@@ -194,31 +193,25 @@ impl Inner {
         progress: &CallProgress,
     ) -> Result<Vec<WriteResult>, ClientError> {
         let (disk_id, count) = (orders[0].facts.disk_id, orders.len());
-        let request = match orders[..] {
-            [
-                WriteOrder {
-                    facts,
-                    expiry,
-                    capability,
-                },
-            ] => BlockRequest::Write {
-                facts,
-                expiry,
-                capability,
-            },
-            _ => BlockRequest::WriteMany { orders },
-        };
-        let refused = |refusal| ClientError::Block { disk_id, refusal };
-        match self
-            .call_block(disk_id, &request, bytes, timeout, progress)
-            .await?
-            .0
-        {
-            BlockReply::Written { proof } if count == 1 => Ok(vec![Ok(proof)]),
-            BlockReply::WrittenMany { proofs } if proofs.len() == count => {
-                Ok(proofs.into_iter().map(|it| it.map_err(refused)).collect())
-            }
-            _other => Err(unexpected_reply(disk_id)),
+        if let [order] = orders[..] {
+            let (written, _) = self
+                .call_block(disk_id, order, bytes, timeout, progress)
+                .await?;
+            return Ok(vec![Ok(written.proof)]);
         }
+        let request = WriteBlocks { orders };
+        let (written, _) = self
+            .call_block(disk_id, request, bytes, timeout, progress)
+            .await?;
+        if written.proofs.len() != count {
+            return Err(ClientError::from_disk(
+                disk_id,
+                "too few or too many proofs",
+            ));
+        }
+        let refused = |refusal| ClientError::Block { disk_id, refusal };
+        Ok((written.proofs.into_iter())
+            .map(|it| it.map_err(refused))
+            .collect())
     }
 }

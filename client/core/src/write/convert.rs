@@ -23,7 +23,6 @@ use crate::client::Client;
 use crate::error::ClientError;
 use crate::maintenance::{Maintenance, OutdatedExtent};
 use crate::namespace::ExtentSource;
-use crate::raw::shard::unexpected_reply;
 use crate::read::RebuildSource;
 
 /// A file, and the directory whose policies it follows.
@@ -153,10 +152,9 @@ impl Client {
             version: None,
         };
         let mut page = self.inner.fetch_extents(source, 0, self.deadline()).await?;
-        let extent = page
-            .extents
-            .pop()
-            .ok_or_else(|| unexpected_reply(file.shard()))?;
+        let extent = page.extents.pop().ok_or_else(|| {
+            ClientError::from_shard(file.shard(), "no extent for content that it has accepted")
+        })?;
         let has_class =
             matches!(extent.body, ExtentBody::Blocks { class, .. } if class == plan.class());
         let is_placed = |block: &&ExtentBlock| has_class && block.state == BlockState::Stored;

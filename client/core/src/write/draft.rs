@@ -5,8 +5,8 @@ use std::time::Duration;
 use eggs_cluster::GroupCall;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    Dentry, DraftEnding, DraftTerms, EndDraft, QueryRoute, Recall, RecallRequest, RenewDraft,
-    SaveDraft, ShardCall, ShardQuery, ShardRequest,
+    Dentry, DraftEnding, DraftTerms, EndDraft, LookupName, QueryRoute, Recall, RecallRequest,
+    RenewDraft, SaveDraft, ShardCall, ShardQuery, ShardRequest,
 };
 use eggs_proto::{Attributes, Cookie, FileTime, InodeId, NewAttributes, RECALL_POLL_MS, ShardId};
 use tokio_util::sync::CancellationToken;
@@ -15,7 +15,7 @@ use super::writer::FileWriter;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::raw::QUERY_ATTEMPT;
-use crate::raw::shard::{poll_recall, unexpected_reply};
+use crate::raw::shard::{poll_recall, shard_reply};
 
 /// A saved draft. Its owner renews it every [`DRAFT_RENEW_MS`](eggs_proto::DRAFT_RENEW_MS), and
 /// answers recalls with [`Client::await_recall`].
@@ -138,14 +138,14 @@ impl Client {
     /// safe.
     pub async fn find_occupant(&self, place: EntryName) -> Result<Attributes, ClientError> {
         let (shard, EntryName { dir, name }) = (place.dir.shard(), place);
-        let query = ShardQuery::Lookup { dir, name };
+        let query = ShardQuery::from(LookupName { dir, name });
         let request = ShardRequest::query(QueryRoute::Unrecalled, query.clone());
         let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
         let reply = self.inner.call_unlocked(&call, self.deadline()).await?;
         if let Some(places) = &self.inner.places {
-            places.learn_names(&query, &reply);
+            places.learn_reply(Some(&query), &reply);
         }
-        let found = Dentry::try_from(reply).map_err(|_| unexpected_reply(shard))?;
+        let found: Dentry = shard_reply(shard, reply)?;
         match found.attributes {
             Some(attributes) => Ok(attributes),
             None => self.stat(found.inode).await,

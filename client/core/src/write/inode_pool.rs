@@ -14,7 +14,6 @@ use tokio_util::sync::CancellationToken;
 use super::prefetch_pool::{PoolSource, PrefetchPool};
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected_reply;
 
 #[derive(Default)]
 pub(crate) struct InodePools(Mutex<HashMap<ShardId, Arc<PrefetchPool<InodeSource>>>>);
@@ -63,6 +62,6 @@ impl Client {
         let pool = Arc::clone(self.inner.inode_pools.0.lock().entry(shard).or_default());
         let client = self.clone();
         let taken = pool.take_item(InodeSource { client, shard, dir }).await?;
-        taken.ok_or_else(|| unexpected_reply(shard))
+        taken.ok_or_else(|| ClientError::from_shard(shard, "no reserved file"))
     }
 }

@@ -12,7 +12,6 @@ use eggs_proto::{Extent, ExtentBody, InvalidArgument, PAGE_BYTES, PolicySet, Ref
 use super::writer::FileWriter;
 use crate::error::ClientError;
 use crate::maintenance::StoredForm;
-use crate::raw::shard::unexpected_reply;
 use crate::read::FileReader;
 
 const PAGE: u64 = PAGE_BYTES as u64;
@@ -204,7 +203,10 @@ impl FileWriter {
                 self.skip_bytes(end - range.start);
                 Ok(end)
             }
-            Ok(_other) => Err(unexpected_reply(shard)),
+            Ok(_other) => Err(ClientError::from_shard(
+                shard,
+                "shared extents that end outside the range",
+            )),
             // Too many files share the extent, or the file has another version by now.
             Err(ClientError::Refused(
                 Refusal::Unsupported | Refusal::Changed | Refusal::NotFound,

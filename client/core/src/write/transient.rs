@@ -13,7 +13,6 @@ use eggs_trace::inherit;
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected_reply;
 
 /// Time without a change after which a writer extends the deadline of its file.
 pub(super) const KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(120);
@@ -84,7 +83,7 @@ async fn spawn_create(
                 cookie,
                 blocks,
             }) => (file, cookie, blocks),
-            _other => return Err(unexpected_reply(shard)),
+            _other => return Err(ClientError::from_shard(shard, "no transient file")),
         };
         Ok((TransientFile::new(client, file, cookie), blocks))
     }));

@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_block_store::{Disk, DiskOptions, WriteOrder};
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult, DamagedBlock};
+use eggs_proto::block::{
+    BlockRefusal, BlockReply, BlockRequest, BlockResult, BlockWritten, BlocksWritten, DamagedBlock,
+    PageChecksums, ReadBlock, ReportBlock, WriteBlocks,
+};
 use eggs_proto::{BlockId, DiskId, DiskInfo, FailureDomainId, NodeId, StorageClass};
 use parking_lot::Mutex;
 
@@ -50,35 +53,36 @@ impl Blocks {
 
     pub async fn answer(&self, request: BlockRequest, payload: Bytes) -> (BlockResult, Bytes) {
         let disk_id = match &request {
-            BlockRequest::Write { facts, .. } => facts.disk_id,
-            BlockRequest::WriteMany { orders } => orders[0].facts.disk_id,
-            BlockRequest::Read { disk_id, .. } | BlockRequest::Report { disk_id, .. } => *disk_id,
+            BlockRequest::Write(WriteOrder { facts, .. }) => facts.disk_id,
+            BlockRequest::WriteMany(WriteBlocks { orders }) => orders[0].facts.disk_id,
+            BlockRequest::Read(ReadBlock { disk_id, .. })
+            | BlockRequest::Report(ReportBlock { disk_id, .. }) => *disk_id,
             other => panic!("{other:?}"),
         };
-        if let BlockRequest::Read { pages, .. } = &request {
+        if let BlockRequest::Read(ReadBlock { pages, .. }) = &request {
             let mut reads = self.reads.lock();
             reads.entry(disk_id).or_default().push(*pages);
         }
-        if let BlockRequest::Read { .. } = &request
+        if let BlockRequest::Read(_) = &request
             && self.overloaded.lock().contains(&disk_id)
         {
             return (Err(BlockRefusal::Overloaded), Bytes::new());
         }
-        if let BlockRequest::Read { block, .. } = &request
+        if let BlockRequest::Read(ReadBlock { block, .. }) = &request
             && self.erased.lock().contains(block)
         {
             return (Err(BlockRefusal::NotFound), Bytes::new());
         }
-        if let BlockRequest::Write { .. } | BlockRequest::WriteMany { .. } = &request {
+        if let BlockRequest::Write(_) | BlockRequest::WriteMany(_) = &request {
             let mut writes = self.writes.lock();
             *writes.entry(disk_id).or_default() += 1;
         }
-        if let BlockRequest::Report {
+        if let BlockRequest::Report(ReportBlock {
             disk_id,
             block,
             file,
             offset,
-        } = request
+        }) = request
         {
             let told = DamagedBlock {
                 disk_id,
@@ -138,20 +142,20 @@ fn run(
     payload: &[u8],
 ) -> Result<(BlockReply, Bytes), BlockRefusal> {
     match request {
-        BlockRequest::Write {
+        BlockRequest::Write(WriteOrder {
             facts,
             expiry,
             capability,
-        } => {
+        }) => {
             let order = WriteOrder {
                 facts,
                 expiry,
                 capability,
             };
             let proof = disk.write(&order, payload, wall())?;
-            Ok((BlockReply::Written { proof }, Bytes::new()))
+            Ok((BlockReply::Written(BlockWritten { proof }), Bytes::new()))
         }
-        BlockRequest::WriteMany { orders } => {
+        BlockRequest::WriteMany(WriteBlocks { orders }) => {
             let mut rest: &[u8] = payload;
             let blocks = orders.iter().map(|it| {
                 let block;
@@ -160,14 +164,17 @@ fn run(
             });
             let results = disk.write_many(&Vec::from_iter(blocks), wall());
             let proofs = results.into_iter().map(|it| Ok(it?)).collect();
-            Ok((BlockReply::WrittenMany { proofs }, Bytes::new()))
+            Ok((
+                BlockReply::WrittenMany(BlocksWritten { proofs }),
+                Bytes::new(),
+            ))
         }
-        BlockRequest::Read {
+        BlockRequest::Read(ReadBlock {
             block, page, pages, ..
-        } => {
+        }) => {
             let read = disk.read(block, page, pages)?;
             let checksums = read.checksums;
-            Ok((BlockReply::Pages { checksums }, read.bytes))
+            Ok((BlockReply::Pages(PageChecksums { checksums }), read.bytes))
         }
         other => panic!("{other:?}"),
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use eggs_client::{Client, ClientConfig, ClientError, Published};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{Replace, ShardQuery, ShardReply};
+use eggs_proto::shard::{GarbagePage, Replace, ShardReply, VisitGarbage};
 use eggs_proto::{
     AttributeChange, ClusterMap, Epoch, FailureDomainId, GroupInfo, InodeId, Name, NewAttributes,
     NodeId, NodeInfo, ProcessRole, ShardId, Time,
@@ -132,9 +132,9 @@ impl Cluster {
     /// Makes the garbage blocks of a shard unreadable, as if collected. Returns their number.
     pub fn erase_garbage(&self, shard: ShardId) -> usize {
         let (after, limit) = (None, 1000);
-        let query = ShardQuery::VisitGarbage { after, limit };
-        let answer = self.world.query(shard, PeerRole::Server, &query);
-        let Ok(ShardReply::Garbage { blocks, .. }) = answer else {
+        let query = VisitGarbage { after, limit };
+        let answer = self.world.query(shard, PeerRole::Server, &query.into());
+        let Ok(ShardReply::Garbage(GarbagePage { blocks, .. })) = answer else {
             panic!("the shard lists no garbage");
         };
         let mut erased = self.world.blocks.erased.lock();

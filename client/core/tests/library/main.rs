@@ -22,7 +22,6 @@ mod once;
 mod repair;
 mod reports;
 mod requests;
-mod senders;
 mod trees;
 mod undelete;
 mod versions;

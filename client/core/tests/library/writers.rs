@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use eggs_client::{Client, ClientError, ClosedReason};
-use eggs_proto::shard::{LastContent, Replace, ShardQuery, ShardReply, TransientInfo};
+use eggs_proto::shard::{
+    LastContent, Replace, ShardReply, TransientInfo, TransientPage, VisitTransients,
+};
 use eggs_proto::{AttributeChange, ExtentBody, InodeId, ProcessRole, Refusal, ShardId};
 
 use crate::cluster::{Cluster, NEW, get, name, noise, put, within};
@@ -12,19 +14,13 @@ const ROOT: InodeId = InodeId::ROOT;
 const MIB: usize = 1 << 20;
 
 async fn transients(client: &Client) -> Vec<TransientInfo> {
-    let query = ShardQuery::VisitTransients {
+    let query = VisitTransients {
         after: None,
         limit: 100,
     };
-    match client.shard_query(ShardId(0), query).await.unwrap() {
-        ShardReply::Transients {
-            transients, now, ..
-        } => transients
-            .into_iter()
-            .filter(|info| info.deadline > now)
-            .collect(),
-        other => panic!("{other:?}"),
-    }
+    let page = client.shard_query(ShardId(0), query).await.unwrap();
+    let all = page.transients.into_iter();
+    all.filter(|info| info.deadline > page.now).collect()
 }
 
 #[tokio::test]

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use eggs_client::{ClientError, boot_time};
 use eggs_open_file::{ChangeNumber, ShardDelegation};
 use eggs_proto::shard::{
-    DelegateDirectories, DelegatedAction, DelegatedChange, DelegatedDirectory, ShardQuery,
-    ShardReply,
+    DelegateDirectories, DelegatedAction, DelegatedChange, DelegatedDirectory, InodePage,
+    ListSubdirectories,
 };
 use eggs_proto::{
     DELEGATION_CHANGES_MAX, DELEGATION_DIRECTORIES_MAX, DurabilityPolicy, EditPolicy, InodeId,
@@ -130,11 +130,11 @@ impl MountDelegations {
     }
 
     async fn find_subdirectories(&self, delegation: &HeldDelegation, dir: InodeId) -> Vec<InodeId> {
-        let query = ShardQuery::Subdirectories {
+        let query = ListSubdirectories {
             dir,
             limit: SUBTREE_MAX,
         };
-        let Ok(ShardReply::Inodes { inodes, more }) =
+        let Ok(InodePage { inodes, more }) =
             self.mount.client.shard_query(dir.shard(), query).await
         else {
             return Vec::new();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use eggs_client::proto::shard::{KeepOld, ShardQuery, ShardReply};
+use eggs_client::proto::shard::{KeepOld, ListExtents, VisitTransients};
 use eggs_client::{Client, CommitTarget, EntryName, InodeId, Name, ReplacedContent};
 use eggs_object_store::{ObjectError, ObjectKey, ObjectProperties, PutCondition};
 use futures::TryStreamExt as _;
@@ -157,12 +157,12 @@ pub async fn parts_become_extents(client: &Client) {
     assert!(keys(&store).await.is_empty(), "parts are not shown");
     assert_eq!(upload.list_parts().await.unwrap().len(), 3);
     let blocks = |file: InodeId| async move {
-        let query = ShardQuery::current_extents(file, 0, 100);
-        let ShardReply::Extents { extents, .. } =
-            client.shard_query(file.shard(), query).await.unwrap()
-        else {
-            panic!("extents")
-        };
+        let query = ListExtents::current(file, 0, 100);
+        let extents = client
+            .shard_query(file.shard(), query)
+            .await
+            .unwrap()
+            .extents;
         let blocks = extents.into_iter().flat_map(|extent| match extent.body {
             eggs_client::proto::ExtentBody::Blocks { blocks, .. } => blocks,
             eggs_client::proto::ExtentBody::Inline(_) | eggs_client::proto::ExtentBody::Hole => {
@@ -220,16 +220,12 @@ pub async fn a_writer_outlives_its_directory(client: &Client) {
 
 /// Returns true if a file of at least 10 MiB is being written on the shard of a directory.
 async fn has_large_transient(client: &Client, dir: InodeId) -> bool {
-    let query = ShardQuery::VisitTransients {
+    let query = VisitTransients {
         after: None,
         limit: 1000,
     };
-    match client.shard_query(dir.shard(), query).await.unwrap() {
-        ShardReply::Transients { transients, .. } => {
-            transients.iter().any(|file| file.size >= 10 << 20)
-        }
-        other => panic!("{other:?}"),
-    }
+    let page = client.shard_query(dir.shard(), query).await.unwrap();
+    page.transients.iter().any(|file| file.size >= 10 << 20)
 }
 
 /// An upload that breaks off gets no name and no old version, and the collector erases its blocks.

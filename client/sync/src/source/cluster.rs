@@ -5,7 +5,8 @@ use std::rc::Rc;
 use eggs_client::snapshot::{DigestDetail, FrozenInode, MerkleDigest, full_mode};
 use eggs_client::{Client, ClientError, EntryName, OptionalResult as _};
 use eggs_proto::shard::{
-    Dentry, DirectoryDifferences, EntryTarget, FilePlace, InodeImage, NameDifference, ShardQuery,
+    DirectoryDifferences, EntryTarget, FilePlace, InodeImage, ListImages, LookupName,
+    NameDifference, StatInode,
 };
 use eggs_proto::{Attributes, InodeId, Name, Xattr};
 use futures::stream::LocalBoxStream;
@@ -92,11 +93,7 @@ async fn describe_inode(
     let stat = async {
         match known {
             Some(known) => Ok(known),
-            None => {
-                client
-                    .shard_query(inode.shard(), ShardQuery::Stat { inode })
-                    .await
-            }
+            None => client.shard_query(inode.shard(), StatInode { inode }).await,
         }
     };
     let (attributes, xattrs) = futures::try_join!(stat, client.xattrs(inode))?;
@@ -210,13 +207,13 @@ impl ClusterPlace {
     /// Asks for no lease, which the next change would have to recall.
     pub(crate) async fn find_entry(&self, name: &Name) -> Result<Option<NodeRef>, ClientError> {
         let dir = self.attributes.inode;
-        let query = ShardQuery::Lookup {
+        let query = LookupName {
             dir,
             name: name.clone(),
         };
         match self
             .client
-            .shard_query::<Dentry>(dir.shard(), query)
+            .shard_query(dir.shard(), query)
             .await
             .if_found()?
         {
@@ -264,7 +261,7 @@ impl ClusterPlace {
             let Some(after) = next else {
                 return Ok::<_, ClientError>(None);
             };
-            let query = ShardQuery::ListImages { dir, unless, after };
+            let query = ListImages { dir, unless, after };
             let page: DirectoryDifferences = self.client.shard_query(dir.shard(), query).await?;
             let nodes = stream::iter(page.entries).map(move |it| self.describe_difference(it));
             Ok(Some((

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{FilePlace, HeldInode, InodeOwner, ShardQuery, ShardReply, VersionKey};
+use eggs_proto::shard::{
+    FilePlace, HeldInode, InodeOwner, ListVersions, ShardQuery, ShardReply, VersionKey, VersionPage,
+};
 use eggs_proto::{
     AccessProblem, AccessRight, ClientIdentity, Cookie, DEPTH_MAX, DirectoryUse, InodeId,
     InvalidArgument, LIST_ENTRIES_MAX, Refusal, Time,
@@ -126,7 +128,7 @@ impl<'a> AccessCheck<'a> {
         answer: Result<ShardReply, Refusal>,
         asked: Duration,
     ) {
-        if let ShardQuery::Directory { .. } = query {
+        if let ShardQuery::Directory(_) = query {
             view.parents.record_answer(&query, &answer, asked);
         } else {
             self.answers.push((query, answer));
@@ -230,12 +232,13 @@ fn check_marker(
         created: Time(0),
     };
     for page in 0..MARKER_PAGES_MAX {
-        let query = ShardQuery::Versions {
+        let query = ShardQuery::Versions(ListVersions {
             dir: entry.dir,
             after: Some(after),
             limit: [VERSIONS_MAX, LIST_ENTRIES_MAX][page.min(1)],
-        };
-        let Some(ShardReply::Versions { versions, more }) = modes.answer_to(query)? else {
+        });
+        let Some(ShardReply::Versions(VersionPage { versions, more })) = modes.answer_to(query)?
+        else {
             return Err(Refusal::NotFound.into());
         };
         let mut of_name = versions.iter().filter(|old| old.key.name == entry.name);
@@ -256,7 +259,7 @@ fn was_at(
     place: &EntryName,
     file: InodeId,
 ) -> Result<bool, AccessStop> {
-    let query = ShardQuery::Versions {
+    let query = ShardQuery::Versions(ListVersions {
         dir: place.dir,
         after: Some(VersionKey {
             hash: place.name.hash_in(place.dir),
@@ -264,8 +267,8 @@ fn was_at(
             created: Time(0),
         }),
         limit: VERSIONS_MAX,
-    };
-    let Some(ShardReply::Versions { versions, .. }) = modes.answer_to(query)? else {
+    });
+    let Some(ShardReply::Versions(VersionPage { versions, .. })) = modes.answer_to(query)? else {
         return Ok(false);
     };
     let mut of_name = versions.iter().filter(|old| old.key.name == place.name);

@@ -2,14 +2,17 @@
 //!
 //! The matches list every request, so a new one does not compile until its rights are decided.
 
-use eggs_proto::block::BlockRequest;
+use eggs_proto::block::{BlockRequest, ReadBlock, ReadBlocks};
 use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::shard::{
-    CommitContent, CreateSymlink, CreateTransient, CreateWithExtent, DiscardVersion, DraftTerms,
-    HardLink, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, PreallocateExtents,
-    Publish, PublishTarget, QueryRoute, ReadLogRequest, RemoveXattr, RenewDraft, Replace,
-    ReserveFiles, ReserveName, SaveDraft, SetAttributes, SetLocks, SetXattr, ShardChange as C,
-    ShardQuery as Q, ShardRequest, SnapshotUpdate, UnlinkFile, UpdateSnapshot,
+    CommitContent, CreateSymlink, CreateTransient, CreateWithExtent, DescribeDirectory,
+    DescribeFrozen, DiscardVersion, DraftTerms, GetCatalog, GetDirectorySettings, GetForms,
+    GetPolicies, GetSchedule, GetTreeTotals, GetXattr, HardLink, LeaseRequest, ListDirectory,
+    ListExtents, ListFrozen, ListImages, ListVersions, ListXattrs, LockKind, LockRange, LockSpace,
+    LookupName, MarkDeleted, PreallocateExtents, Publish, PublishTarget, QueryRoute, ReadLink,
+    ReadLogRequest, RemoveXattr, RenewDraft, Replace, ReserveFiles, ReserveName, SaveDraft,
+    SetAttributes, SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest,
+    SnapshotUpdate, StatInode, TestLock, UnlinkFile, UpdateSnapshot, WalkPath,
 };
 use eggs_proto::{
     AccessRight, AttributeChange, Cookie, InodeId, Name, NewAttributes, NewTime, Ownership,
@@ -175,23 +178,29 @@ pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
 fn of_query(query: &Q) -> Vec<AccessNeed> {
     match query {
         // A walk leads only downwards. The shard ends it where a mode could forbid it.
-        Q::Lookup { dir, .. } | Q::Walk { dir, .. } | Q::Tree { dir } => to_use_dir(*dir, Search),
-        Q::List { dir, .. } | Q::Versions { dir, .. } => to_use_dir(*dir, List),
+        Q::Lookup(LookupName { dir, .. })
+        | Q::Walk(WalkPath { dir, .. })
+        | Q::Tree(GetTreeTotals { dir }) => to_use_dir(*dir, Search),
+        Q::List(ListDirectory { dir, .. }) | Q::Versions(ListVersions { dir, .. }) => {
+            to_use_dir(*dir, List)
+        }
         // The shard leaves out the values of files that the client may not read.
         Q::ListSorted(listing) => {
             let xattr = AccessNeed::ReadXattr(listing.xattr.clone());
             [to_use_dir(listing.dir, List), vec![xattr]].concat()
         }
-        Q::Catalog { tree } | Q::Schedule { tree } => to_use_dir(*tree, List),
+        Q::Catalog(GetCatalog { tree }) | Q::Schedule(GetSchedule { tree }) => {
+            to_use_dir(*tree, List)
+        }
         // They tell extended attributes and digests, whatever the modes of the files are.
-        Q::ListFrozen { dir, .. }
-        | Q::ListImages {
+        Q::ListFrozen(ListFrozen { dir, .. })
+        | Q::ListImages(ListImages {
             dir, unless: None, ..
-        } => vec![AccessNeed::IgnoresModes, Directory(*dir, Read)],
-        Q::ListImages {
+        }) => vec![AccessNeed::IgnoresModes, Directory(*dir, Read)],
+        Q::ListImages(ListImages {
             unless: Some(_), ..
-        } => vec![Unrestricted],
-        Q::DescribeFrozen { inodes } => match inodes[..] {
+        }) => vec![Unrestricted],
+        Q::DescribeFrozen(DescribeFrozen { inodes }) => match inodes[..] {
             // The shard leaves out what the modes of the files may hide.
             [dir] if dir.is_directory() => vec![Directory(dir, Read)],
             [inode] => vec![
@@ -200,43 +209,50 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
             ],
             _ => vec![Unrestricted],
         },
-        Q::Directory { dir } | Q::Settings { dir } | Q::Policies { dir } | Q::Forms { dir } => {
+        Q::Directory(DescribeDirectory { dir })
+        | Q::Settings(GetDirectorySettings { dir })
+        | Q::Policies(GetPolicies { dir })
+        | Q::Forms(GetForms { dir }) => {
             vec![Directory(*dir, Read)]
         }
         // The shard leaves out values of extended attributes that the client may not read.
-        Q::Stat { inode } | Q::ReadLink { inode } | Q::ListXattrs { inode } => {
+        Q::Stat(StatInode { inode })
+        | Q::ReadLink(ReadLink { inode })
+        | Q::ListXattrs(ListXattrs { inode }) => {
             vec![Inode(*inode, InodeUse::Attributes, None)]
         }
-        Q::GetXattr { inode, name } => vec![
+        Q::GetXattr(GetXattr { inode, name }) => vec![
             Inode(*inode, InodeUse::of_xattr_value(name), None),
             AccessNeed::ReadXattr(name.clone()),
         ],
-        Q::Extents { file, cookie, .. } => vec![Inode(*file, InodeUse::Content, *cookie)],
-        Q::TestLock { file, .. } => vec![Inode(*file, InodeUse::Lock, None)],
+        Q::Extents(ListExtents { file, cookie, .. }) => {
+            vec![Inode(*file, InodeUse::Content, *cookie)]
+        }
+        Q::TestLock(TestLock { file, .. }) => vec![Inode(*file, InodeUse::Lock, None)],
         // They concern the whole shard.
-        Q::VisitTransients { .. }
-        | Q::VisitDirectories { .. }
-        | Q::VisitVersionDirectories { .. }
-        | Q::QueuedVersions { .. }
-        | Q::VisitFlashQueues { .. }
-        | Q::FlashQueue { .. }
-        | Q::Uses { .. }
-        | Q::VisitFiles { .. }
-        | Q::VisitGarbage { .. }
-        | Q::Owners { .. }
-        | Q::FilesOnDisk { .. }
-        | Q::VisitCatalogs { .. }
-        | Q::VisitSnapshots { .. }
-        | Q::HeldSpace { .. }
-        | Q::HoldingFiles { .. }
-        | Q::Subdirectories { .. }
-        | Q::Usage
-        | Q::Fsck { .. }
-        | Q::FsckTrees { .. } => vec![Unrestricted],
+        Q::VisitTransients(_)
+        | Q::VisitDirectories(_)
+        | Q::VisitVersionDirectories(_)
+        | Q::QueuedVersions(_)
+        | Q::VisitFlashQueues(_)
+        | Q::FlashQueue(_)
+        | Q::Uses(_)
+        | Q::VisitFiles(_)
+        | Q::VisitGarbage(_)
+        | Q::Owners(_)
+        | Q::FilesOnDisk(_)
+        | Q::VisitCatalogs(_)
+        | Q::VisitSnapshots(_)
+        | Q::HeldSpace(_)
+        | Q::HoldingFiles(_)
+        | Q::Subdirectories(_)
+        | Q::Usage(_)
+        | Q::Fsck(_)
+        | Q::FsckTrees(_) => vec![Unrestricted],
     }
 }
 
-fn of_change(change: &C) -> Vec<AccessNeed> {
+pub(super) fn of_change(change: &C) -> Vec<AccessNeed> {
     match change {
         // The file gets its owner when it is published.
         C::CreateTransient(CreateTransient { dir, .. })
@@ -424,20 +440,20 @@ fn of_transaction(operation: &CdcOperation) -> Vec<AccessNeed> {
 pub fn permits_block(request: &BlockRequest) -> bool {
     match request {
         // They need a capability of a shard, or the checksum that only a shard tells.
-        BlockRequest::Write { .. }
-        | BlockRequest::WriteMany { .. }
-        | BlockRequest::Erase { .. } => true,
-        BlockRequest::Read { checksum, .. } => checksum.is_some(),
-        BlockRequest::ReadMany { ranges, .. } => ranges.iter().all(|it| it.checksum.is_some()),
+        BlockRequest::Write(_) | BlockRequest::WriteMany(_) | BlockRequest::Erase(_) => true,
+        BlockRequest::Read(ReadBlock { checksum, .. }) => checksum.is_some(),
+        BlockRequest::ReadMany(ReadBlocks { ranges, .. }) => {
+            ranges.iter().all(|it| it.checksum.is_some())
+        }
         // The disk checks the block itself, and answers the same in any case.
-        BlockRequest::Report { .. } => true,
+        BlockRequest::Report(_) => true,
         // It returns the checksum.
-        BlockRequest::Check { .. }
-        | BlockRequest::List { .. }
-        | BlockRequest::Locate { .. }
-        | BlockRequest::Describe { .. }
-        | BlockRequest::StoreForwards { .. }
-        | BlockRequest::ReadForwards { .. }
-        | BlockRequest::Damaged { .. } => false,
+        BlockRequest::Check(_)
+        | BlockRequest::List(_)
+        | BlockRequest::Locate(_)
+        | BlockRequest::Describe(_)
+        | BlockRequest::StoreForwards(_)
+        | BlockRequest::ReadForwards(_)
+        | BlockRequest::Damaged(_) => false,
     }
 }

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::shard::{GetXattr, LookupName, ShardQuery, ShardReply, StatInode};
 use eggs_proto::{
     AccessDenial, AccessProblem, AccessRight, AclKind, ClientIdentity, DEPTH_MAX, DirectoryUse,
     InodeId, InodeKind, Ownership, Refusal, XattrName, XattrNamespace,
@@ -263,24 +263,26 @@ impl PermissionCheck<'_> {
 
     pub fn lookup(&self, entry: &EntryName) -> Result<Option<InodeId>, AccessStop> {
         let EntryName { dir, name } = entry.clone();
-        Ok(match self.answer_to(ShardQuery::Lookup { dir, name })? {
-            Some(ShardReply::Dentry(dentry)) => Some(dentry.inode),
-            Some(_) | None => None,
-        })
+        Ok(
+            match self.answer_to(ShardQuery::Lookup(LookupName { dir, name }))? {
+                Some(ShardReply::Dentry(dentry)) => Some(dentry.inode),
+                Some(_) | None => None,
+            },
+        )
     }
 
     fn ownership(&self, inode: InodeId) -> Result<Option<Ownership>, AccessStop> {
         let Some(ShardReply::Attributes(attributes)) =
-            self.answer_to(ShardQuery::Stat { inode })?
+            self.answer_to(ShardQuery::Stat(StatInode { inode }))?
         else {
             return Ok(None);
         };
         let (own, name) = (Ownership::from(attributes), AclKind::Access.to_name());
         if AclKind::Access.is_in(own.mode)
             && let Some(ShardReply::Xattr(acl)) =
-                self.answer_to(ShardQuery::GetXattr { inode, name })?
+                self.answer_to(ShardQuery::GetXattr(GetXattr { inode, name }))?
         {
-            return Ok(Some(own.with_acl(acl)));
+            return Ok(Some(own.with_acl(&acl.0)));
         }
         Ok(Some(own))
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use eggs_proto::shard::{DirectoryInfo, ShardQuery, ShardReply};
+use eggs_proto::shard::{DescribeDirectory, DirectoryInfo, ShardQuery, ShardReply};
 use eggs_proto::{Attributes, FileTime, InodeId, InodeKind, ShardId};
 use proptest::prelude::*;
 
@@ -74,7 +74,7 @@ fn verdict(
         match is_below(view, at, now.saturating_sub(STALE), |at| at == root) {
             Ok(verdict) => return verdict,
             Err(query) => {
-                let ShardQuery::Directory { dir } = &query else {
+                let ShardQuery::Directory(DescribeDirectory { dir }) = &query else {
                     panic!("{query:?}");
                 };
                 let reply = answer(tree, *dir);
@@ -126,4 +126,24 @@ proptest! {
             }
         }
     }
+}
+
+/// Otherwise a shard would refuse an identity after the file has moved to another shard.
+#[test]
+fn clients_send_the_place_of_each_file_whose_rights_are_checked() {
+    let mut checked = 0;
+    for line in include_str!("../../../../golden/messages/ShardChange.txt").lines() {
+        let (kind, hex) = line.split_once(' ').unwrap();
+        let change: ShardChange =
+            eggs_proto::decode(&hex_simd::decode_to_vec(hex).unwrap()).unwrap();
+        for need in super::needs::of_change(&change) {
+            if let super::needs::AccessNeed::Inode(file, ..) = need
+                && !file.is_directory()
+            {
+                assert_eq!(change.footprint().subject, Some(file), "{kind}");
+                checked += 1;
+            }
+        }
+    }
+    assert!(checked > 0);
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, Deadline, ExpiringMap, GroupError};
 use eggs_proto::settings::AuditScope;
-use eggs_proto::shard::{DirectoryInfo, FilePlace, HeldInode, ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    DescribeAtLevel, DescribeFrozen, DirectoryInfo, FilePlace, HeldInode, ShardQuery, ShardReply,
+};
 use eggs_proto::{
     CallError, CallResult, ClientIdentity, Cookie, DEPTH_MAX, InodeId, Policy, PolicyKind,
 };
@@ -165,7 +167,7 @@ impl AccessWatch {
         let inodes = vec![frozen];
         let answer = ask_shard(
             &self.cluster,
-            &ShardQuery::DescribeFrozen { inodes },
+            &ShardQuery::DescribeFrozen(DescribeFrozen { inodes }),
             deadline,
         )
         .await?;
@@ -188,7 +190,8 @@ impl AccessWatch {
             .map(|own| (own.kind(), own))
             .collect();
         for _ in 0..DEPTH_MAX {
-            let query = ShardQuery::directory(dir, self.cluster.map().level);
+            let level = self.cluster.map().level;
+            let query = DescribeAtLevel { dir, level }.into();
             let answer = ask_shard(&self.cluster, &query, deadline).await;
             let Ok(ShardReply::Directory(info)) = answer.map_err(unavailable_error)? else {
                 break;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
-use eggs_proto::shard::{Replace, ShardQuery, ShardReply};
+use eggs_proto::shard::{GetTreeTotals, LookupName, Replace, ShardQuery, ShardReply, StatInode};
 use eggs_proto::tree::TreeTotals;
 use eggs_proto::{InodeId, Quota, QuotaCharge, QuotaRule, QuotaUse, Refusal};
 
@@ -167,16 +167,16 @@ impl QuotaCheck {
 
     /// What the inode of a name counts. Nothing if the name does not exist: then the move fails.
     fn charge_of(&self, entry: &EntryName) -> Result<QuotaCharge, ShardQuery> {
-        let lookup = ShardQuery::Lookup {
+        let lookup = ShardQuery::Lookup(LookupName {
             dir: entry.dir,
             name: entry.name.clone(),
-        };
+        });
         let Some(ShardReply::Dentry(dentry)) = self.answer_to(lookup)? else {
             return Ok(QuotaCharge::default());
         };
         let inode = dentry.inode;
         if !inode.is_directory() {
-            let bytes = match self.answer_to(ShardQuery::Stat { inode })? {
+            let bytes = match self.answer_to(ShardQuery::Stat(StatInode { inode }))? {
                 Some(ShardReply::Attributes(found)) => u128::from(found.size),
                 Some(_) | None => 0,
             };
@@ -186,7 +186,7 @@ impl QuotaCheck {
                 old_bytes: 0,
             });
         }
-        let totals = match self.answer_to(ShardQuery::Tree { dir: inode })? {
+        let totals = match self.answer_to(ShardQuery::Tree(GetTreeTotals { dir: inode }))? {
             Some(ShardReply::Tree(totals)) => *totals,
             Some(_) | None => TreeTotals::default(),
         };

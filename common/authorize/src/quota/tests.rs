@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{DirectoryInfo, Replace, ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    DescribeDirectory, DirectoryInfo, GetTreeTotals, Replace, ShardQuery, ShardReply, StatInode,
+};
 use eggs_proto::tree::{TreeSums, TreeTotals};
 use eggs_proto::{
     Attributes, FileTime, InodeId, InodeKind, Name, Quota, QuotaCharge, QuotaLimits, QuotaRule,
@@ -52,7 +54,7 @@ impl SmallTree {
     fn answer(&mut self, query: &ShardQuery) -> Result<ShardReply, Refusal> {
         self.asked += 1;
         match query {
-            ShardQuery::Directory { dir } => {
+            ShardQuery::Directory(DescribeDirectory { dir }) => {
                 let parent = *self.parents.get(dir).ok_or(Refusal::NotFound)?;
                 Ok(ShardReply::Directory(DirectoryInfo {
                     attributes: attributes(*dir),
@@ -64,7 +66,7 @@ impl SmallTree {
                     acl: Default::default(),
                 }))
             }
-            ShardQuery::Tree { dir } => {
+            ShardQuery::Tree(GetTreeTotals { dir }) => {
                 let current = TreeSums {
                     bytes: self.bytes.get(dir).copied().unwrap_or(0),
                     ..TreeSums::default()
@@ -192,12 +194,12 @@ fn move_charges_only_entered_quotas() {
                 Err(query) => query,
             };
             let answer = match &query {
-                ShardQuery::Lookup { .. } => Ok(ShardReply::Dentry(eggs_proto::shard::Dentry {
+                ShardQuery::Lookup(_) => Ok(ShardReply::Dentry(eggs_proto::shard::Dentry {
                     inode: file,
                     created: eggs_proto::Time(1),
                     attributes: None,
                 })),
-                ShardQuery::Stat { inode } => Ok(ShardReply::Attributes(Attributes {
+                ShardQuery::Stat(StatInode { inode }) => Ok(ShardReply::Attributes(Attributes {
                     size: 10,
                     ..attributes(*inode)
                 })),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::shard::{GetTreeTotals, ShardQuery, ShardReply};
 use eggs_proto::tree::TreeTotals;
 use eggs_proto::{DEPTH_MAX, InodeId, Quota, QuotaUse, Refusal};
 
@@ -37,7 +37,9 @@ impl QuotaView {
             {
                 let known = self.used.get(&at);
                 let known = known.filter(|known| known.at >= since);
-                let used = known.ok_or(ShardQuery::Tree { dir: at })?.value;
+                let used = known
+                    .ok_or(ShardQuery::Tree(GetTreeTotals { dir: at }))?
+                    .value;
                 found.push(QuotaUse::new(*quota, used));
             }
             if at == InodeId::ROOT {
@@ -59,10 +61,10 @@ impl QuotaView {
         now: Duration,
     ) {
         match (query, answer) {
-            (ShardQuery::Tree { dir }, Ok(ShardReply::Tree(totals))) => {
+            (ShardQuery::Tree(GetTreeTotals { dir }), Ok(ShardReply::Tree(totals))) => {
                 insert_bounded(&mut self.used, *dir, *totals, now);
             }
-            (ShardQuery::Tree { dir }, Err(_)) => {
+            (ShardQuery::Tree(GetTreeTotals { dir }), Err(_)) => {
                 insert_bounded(&mut self.used, *dir, TreeTotals::default(), now);
             }
             (_, _) => self.parents.record_answer(query, answer, now),

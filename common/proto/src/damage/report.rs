@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::LostDisks;
 use crate::redundancy::{ExtentForm, Topology};
+use crate::registry::TypedRequest;
 use crate::{
     ClusterMap, DiskId, DiskInfo, InodeId, NodeId, Policy, Scheme, ShardId, StorageClass, Time,
 };
@@ -46,6 +47,10 @@ pub enum DataEvent {
         /// Who has asked for it.
         by: crate::hello::PeerRole,
     },
+}
+
+impl TypedRequest for DataEvent {
+    type Reply = ();
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::credential::{CertificateClaims, CertificateSerial, Revocations, TrustBundle};
+use crate::registry::TypedRequest;
 use crate::{Checksum, Time};
 
 /// A request about the certificate of the connection, or about the authority.
@@ -141,4 +142,8 @@ pub enum CertificateChange {
     RestoreIdentity(crate::IssuedIdentity),
     /// Ends all dashboard sessions and sign-in codes, after an authority was replaced.
     EndSessions,
+}
+
+impl TypedRequest for CertificateChange {
+    type Reply = ();
 }

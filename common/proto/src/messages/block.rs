@@ -3,118 +3,214 @@
 use serde::{Deserialize, Serialize};
 
 use crate::forward::ExtentForward;
-use crate::{BlockFacts, BlockId, Checksum, DiskId, InodeId, MacTag, Time};
+use crate::{BlockFacts, BlockId, Checksum, DiskId, InodeId, MacTag, Time, UnexpectedReply};
 
-/// A request to an `eggsblocks` process.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum BlockRequest {
-    /// Stores a block, whose bytes are the payload. The block is durable before the answer.
-    /// Succeeds if the block exists already. → `Written`
-    Write {
-        facts: BlockFacts,
-        expiry: Time,
-        capability: MacTag,
-    },
-    /// Reads whole pages. → `Pages`, the payload is their bytes
-    Read {
-        disk_id: DiskId,
-        block: BlockId,
-        /// First page.
-        page: u32,
-        /// Number of pages, at least 1; the range must lie within the block.
-        pages: u32,
-        /// The checksum of the whole block, which restricted clients have to send. It proves that
-        /// a shard has let them see the extent.
-        checksum: Option<Checksum>,
-    },
-    /// Erases a block. Succeeds if the block does not exist. → `Erased`
-    Erase {
-        /// Facts about the block. A block that was never written gets a proof, too.
-        facts: BlockFacts,
-        /// Expiry of the last write capability. Until then, the disk refuses to write the
-        /// block.
-        write_expiry: Time,
-        capability: MacTag,
-    },
-    /// Reads a block from the disk and verifies it. → `Checked`
-    Check { disk_id: DiskId, block: BlockId },
-    /// Blocks of a disk, in an order of its own. Servers only. → `Blocks`
-    List {
-        disk_id: DiskId,
-        /// The last entry of the previous page.
-        after: Option<BlockId>,
-        /// Maximum number of entries to return.
-        limit: u32,
-    },
-    /// Reports a block that a reader found damaged, missing or unreadable. The disk checks it
-    /// when its disk has time, and remembers it if the report is true. Refused with `Overloaded` if
-    /// the disk has too many reports. → `Noted`
-    Report {
-        disk_id: DiskId,
-        block: BlockId,
-        /// The file that was read. It is only a hint, which the garbage collector checks.
-        file: InodeId,
-        /// First byte of its extent that has the block.
-        offset: u64,
-    },
-    /// Reported blocks that are really damaged, on all disks of the process. Servers only. →
-    /// `Damaged`
-    Damaged { disk_id: DiskId },
-    /// Returns the physical positions of blocks. Servers only. → `Positions`
-    Locate {
-        disk_id: DiskId,
-        /// At most [`LOCATE_BLOCKS_MAX`](crate::LOCATE_BLOCKS_MAX).
-        blocks: Vec<BlockId>,
-    },
-    /// The checksums that blocks were written with, unverified. Servers only. → `Described`
-    Describe {
-        disk_id: DiskId,
-        /// At most [`DESCRIBE_BLOCKS_MAX`](crate::DESCRIBE_BLOCKS_MAX).
-        blocks: Vec<BlockId>,
-    },
-    /// Stores forwards durably. Servers only. → `Noted`
-    StoreForwards {
-        disk_id: DiskId,
-        /// At most 4 MiB of them.
-        forwards: Vec<ExtentForward>,
-    },
-    /// Reads a part of the stored forwards. Servers only. → `Forwards`
-    ReadForwards {
-        disk_id: DiskId,
-        /// 0 at first, and then what the last reply says.
-        from: u64,
-    },
-    /// Like `Write`, for several blocks of one disk, which share a flush. The payload has their
-    /// bytes in this order. → `WrittenMany`
-    WriteMany {
-        /// 1 to `WRITE_BLOCKS_MAX` different blocks.
-        orders: Vec<WriteOrder>,
-    },
-    /// Like `Read`, for several blocks of one disk. It fails as a whole if one of them fails. The
-    /// reply has the pages in this order. It needs [`SHARED_DOMAINS`](crate::SHARED_DOMAINS). →
-    /// `Pages`
-    ReadMany {
-        disk_id: DiskId,
-        /// 1 to [`DATA_BLOCKS_MAX`](crate::DATA_BLOCKS_MAX).
-        ranges: Vec<BlockRange>,
-    },
+/// A request to a disk whose reply has a known type.
+pub trait DiskRequest: Into<BlockRequest> {
+    /// What the disk replies unless it refuses the request.
+    type Reply: Into<BlockReply> + TryFrom<BlockReply>;
 }
 
-/// Whole pages of one block. The fields are those of [`BlockRequest::Read`].
+request_enum! {
+    /// A request to an `eggsblocks` process. The position of a request is its number on the wire.
+    BlockRequest:
+    Write(WriteOrder),
+    Read(ReadBlock),
+    Erase(EraseBlock),
+    Check(CheckBlock),
+    List(ListBlocks),
+    Report(ReportBlock),
+    Damaged(ListDamagedBlocks),
+    Locate(LocateBlocks),
+    Describe(DescribeBlocks),
+    StoreForwards(StoreForwards),
+    ReadForwards(ReadForwards),
+    WriteMany(WriteBlocks),
+    ReadMany(ReadBlocks),
+}
+
+impl DiskRequest for BlockRequest {
+    type Reply = BlockReply;
+}
+
+/// A certified order to store a block, whose bytes are the payload. The block is durable before the
+/// answer. Succeeds if the block exists already.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WriteOrder {
+    pub facts: BlockFacts,
+    pub expiry: Time,
+    pub capability: MacTag,
+}
+
+impl DiskRequest for WriteOrder {
+    type Reply = BlockWritten;
+}
+
+/// Reads whole pages. The payload of the reply has their bytes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadBlock {
+    pub disk_id: DiskId,
+    pub block: BlockId,
+    /// First page.
+    pub page: u32,
+    /// Number of pages, at least 1; the range must lie within the block.
+    pub pages: u32,
+    /// The checksum of the whole block, which restricted clients have to send. It proves that
+    /// a shard has let them see the extent.
+    pub checksum: Option<Checksum>,
+}
+
+impl DiskRequest for ReadBlock {
+    type Reply = PageChecksums;
+}
+
+/// Erases a block. Succeeds if the block does not exist.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EraseBlock {
+    /// Facts about the block. A block that was never written gets a proof, too.
+    pub facts: BlockFacts,
+    /// Expiry of the last write capability. Until then, the disk refuses to write the
+    /// block.
+    pub write_expiry: Time,
+    pub capability: MacTag,
+}
+
+impl DiskRequest for EraseBlock {
+    type Reply = BlockErased;
+}
+
+/// Reads a block from the disk and verifies it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckBlock {
+    pub disk_id: DiskId,
+    pub block: BlockId,
+}
+
+impl DiskRequest for CheckBlock {
+    type Reply = BlockChecked;
+}
+
+/// Blocks of a disk, in an order of its own. Servers only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListBlocks {
+    pub disk_id: DiskId,
+    /// The last entry of the previous page.
+    pub after: Option<BlockId>,
+    /// Maximum number of entries to return.
+    pub limit: u32,
+}
+
+impl DiskRequest for ListBlocks {
+    type Reply = BlockPage;
+}
+
+/// Reports a block that a reader found damaged, missing or unreadable. The disk checks it when its
+/// disk has time, and remembers it if the report is true. Refused with `Overloaded` if the disk has
+/// too many reports.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportBlock {
+    pub disk_id: DiskId,
+    pub block: BlockId,
+    /// The file that was read. It is only a hint, which the garbage collector checks.
+    pub file: InodeId,
+    /// First byte of its extent that has the block.
+    pub offset: u64,
+}
+
+impl DiskRequest for ReportBlock {
+    type Reply = ();
+}
+
+/// Reported blocks that are really damaged, on all disks of the process. Servers only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListDamagedBlocks {
+    pub disk_id: DiskId,
+}
+
+impl DiskRequest for ListDamagedBlocks {
+    type Reply = DamagedBlocks;
+}
+
+/// Returns the physical positions of blocks. Servers only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LocateBlocks {
+    pub disk_id: DiskId,
+    /// At most [`LOCATE_BLOCKS_MAX`](crate::LOCATE_BLOCKS_MAX).
+    pub blocks: Vec<BlockId>,
+}
+
+impl DiskRequest for LocateBlocks {
+    type Reply = BlockPositions;
+}
+
+/// The checksums that blocks were written with, unverified. Servers only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DescribeBlocks {
+    pub disk_id: DiskId,
+    /// At most [`DESCRIBE_BLOCKS_MAX`](crate::DESCRIBE_BLOCKS_MAX).
+    pub blocks: Vec<BlockId>,
+}
+
+impl DiskRequest for DescribeBlocks {
+    type Reply = BlockChecksums;
+}
+
+/// Stores forwards durably. Servers only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoreForwards {
+    pub disk_id: DiskId,
+    /// At most 4 MiB of them.
+    pub forwards: Vec<ExtentForward>,
+}
+
+impl DiskRequest for StoreForwards {
+    type Reply = ();
+}
+
+/// Reads a part of the stored forwards. Servers only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadForwards {
+    pub disk_id: DiskId,
+    /// 0 at first, and then what the last reply says.
+    pub from: u64,
+}
+
+impl DiskRequest for ReadForwards {
+    type Reply = ForwardPage;
+}
+
+/// Like [`WriteOrder`], for several blocks of one disk, which share a flush. The payload has their
+/// bytes in this order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WriteBlocks {
+    /// 1 to `WRITE_BLOCKS_MAX` different blocks.
+    pub orders: Vec<WriteOrder>,
+}
+
+impl DiskRequest for WriteBlocks {
+    type Reply = BlocksWritten;
+}
+
+/// Like [`ReadBlock`], for several blocks of one disk. It fails as a whole if one of them fails.
+/// The reply has the pages in this order. It needs [`SHARED_DOMAINS`](crate::SHARED_DOMAINS).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadBlocks {
+    pub disk_id: DiskId,
+    /// 1 to [`DATA_BLOCKS_MAX`](crate::DATA_BLOCKS_MAX).
+    pub ranges: Vec<BlockRange>,
+}
+
+impl DiskRequest for ReadBlocks {
+    type Reply = PageChecksums;
+}
+
+/// Whole pages of one block. The fields are those of [`ReadBlock`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockRange {
     pub block: BlockId,
     pub page: u32,
     pub pages: u32,
     pub checksum: Option<Checksum>,
-}
-
-/// A certified order to write a block.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WriteOrder {
-    pub facts: BlockFacts,
-    pub expiry: Time,
-    pub capability: MacTag,
 }
 
 /// A block that is damaged, missing or unreadable, according to a reader and the disk.
@@ -203,59 +299,108 @@ impl BlockRefusal {
 /// Answers of a disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BlockReply {
-    /// Stored durably.
-    Written {
-        proof: MacTag,
-    },
-    /// Pages. The reader must verify them, because the disk does not.
-    Pages {
-        /// One for each page of the payload.
-        checksums: Vec<Checksum>,
-    },
-    Erased {
-        proof: MacTag,
-    },
-    Checked {
-        checksum: Checksum,
-        /// Its size in bytes.
-        size: u64,
-    },
-    Blocks {
-        /// In order: id and size in bytes.
-        blocks: Vec<(BlockId, u64)>,
-        /// Whether there may be more.
-        more: bool,
-    },
+    Written(BlockWritten),
+    Pages(PageChecksums),
+    Erased(BlockErased),
+    Checked(BlockChecked),
+    Blocks(BlockPage),
     /// The disk received the report, or has stored the forwards.
     Noted,
-    /// Blocks to repair, at most [`LIST_ENTRIES_MAX`](crate::LIST_ENTRIES_MAX). More may follow
-    /// when these are repaired.
-    Damaged {
-        /// The blocks, in any order.
-        blocks: Vec<DamagedBlock>,
-    },
-    /// The physical order of blocks: positions ascend from the start of the disk.
-    Positions {
-        /// One for each block of the request; 0 if the disk cannot open the block.
-        positions: Vec<u64>,
-    },
-    /// Checksums over whole blocks.
-    Described {
-        /// One for each block of the request; `None` if the disk cannot read its footer.
-        checksums: Vec<Option<Checksum>>,
-    },
-    /// A part of the stored forwards.
-    Forwards {
-        /// The forwards, oldest first.
-        forwards: Vec<ExtentForward>,
-        /// Where the next part begins; `None` at the end.
-        next: Option<u64>,
-    },
-    /// Several blocks were stored or refused.
-    WrittenMany {
-        /// The proof or refusal of each, in the order of the request.
-        proofs: Vec<Result<MacTag, BlockRefusal>>,
-    },
+    Damaged(DamagedBlocks),
+    Positions(BlockPositions),
+    Described(BlockChecksums),
+    Forwards(ForwardPage),
+    WrittenMany(BlocksWritten),
+}
+
+variants! {
+    BlockReply, UnexpectedReply = UnexpectedReply;
+    Noted
+    Written(BlockWritten)
+    Pages(PageChecksums)
+    Erased(BlockErased)
+    Checked(BlockChecked)
+    Blocks(BlockPage)
+    Damaged(DamagedBlocks)
+    Positions(BlockPositions)
+    Described(BlockChecksums)
+    Forwards(ForwardPage)
+    WrittenMany(BlocksWritten)
+}
+
+/// A block is stored durably.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlockWritten {
+    pub proof: MacTag,
+}
+
+/// The checksums of the pages in the payload. The reader must verify the pages, because the disk
+/// does not.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PageChecksums {
+    /// One for each page of the payload.
+    pub checksums: Vec<Checksum>,
+}
+
+/// A block is gone, and cannot come back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlockErased {
+    pub proof: MacTag,
+}
+
+/// A block was read from the disk, and is intact.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlockChecked {
+    pub checksum: Checksum,
+    /// Its size in bytes.
+    pub size: u64,
+}
+
+/// A page of the blocks of a disk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlockPage {
+    /// In order: id and size in bytes.
+    pub blocks: Vec<(BlockId, u64)>,
+    /// Whether there may be more.
+    pub more: bool,
+}
+
+/// Blocks to repair, at most [`LIST_ENTRIES_MAX`](crate::LIST_ENTRIES_MAX). More may follow when
+/// these are repaired.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DamagedBlocks {
+    /// The blocks, in any order.
+    pub blocks: Vec<DamagedBlock>,
+}
+
+/// The physical order of blocks: positions ascend from the start of the disk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlockPositions {
+    /// One for each block of the request; 0 if the disk cannot open the block.
+    pub positions: Vec<u64>,
+}
+
+/// Checksums over whole blocks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlockChecksums {
+    /// One for each block of the request; `None` if the disk cannot read its footer.
+    pub checksums: Vec<Option<Checksum>>,
+}
+
+/// A part of the stored forwards.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForwardPage {
+    /// The forwards, oldest first.
+    pub forwards: Vec<ExtentForward>,
+    /// Where the next part begins; `None` at the end.
+    pub next: Option<u64>,
+}
+
+/// Several blocks were stored or refused.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlocksWritten {
+    /// The proof or refusal of each, in the order of the request.
+    pub proofs: Vec<Result<MacTag, BlockRefusal>>,
 }
 
 /// The body of an answer.

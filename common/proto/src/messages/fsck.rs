@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cdc::EntryName;
-use crate::shard::VersionKey;
+use crate::shard::{Alteration, ChangeFootprint, ChangeRequest, ShardReply, VersionKey};
 use crate::tree::{TreeReport, TreeTotals};
 use crate::{BlockId, DiskId, InodeId, Name, ReferenceId, ShardId, Time, TransactionId};
 
@@ -185,6 +185,18 @@ pub enum ShardFix {
         /// The key of the row, from a finding. At most `SORT_BOUND_BYTES_MAX` bytes.
         key: Vec<u8>,
     },
+}
+
+impl ChangeRequest for ShardFix {
+    type Reply = ShardReply;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        match self {
+            Self::File { file } | Self::Owners { file, .. } => ChangeFootprint::alters_file(*file),
+            Self::DiskIndex { .. } | Self::DeadlineIndex { .. } => ChangeFootprint::NONE,
+            _other => ChangeFootprint::alters(Alteration::Anything),
+        }
+    }
 }
 
 impl ShardFix {

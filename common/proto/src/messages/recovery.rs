@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::generation::ClusterGeneration;
-use crate::registry::HealthReport;
+use crate::registry::{HealthReport, TypedRequest};
 use crate::{ClusterMap, GroupId, NodeId, Time};
 
 /// A request to one process with replicas. It needs no leader.
@@ -57,6 +57,10 @@ pub struct RecoveryPlan {
     pub groups: Vec<NewGroup>,
     /// The processes that are lost, in order.
     pub lost: Vec<LostProcess>,
+}
+
+impl TypedRequest for RecoveryPlan {
+    type Reply = ();
 }
 
 /// A group that is re-created from a survivor.

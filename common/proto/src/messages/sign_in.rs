@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use crate::Time;
+use crate::registry::TypedRequest;
 
 /// How long a code can be used, in milliseconds.
 pub const SIGN_IN_CODE_MS: u64 = 10 * 60_000;
@@ -97,4 +98,8 @@ impl TokenRecord {
 pub struct CodeExchange {
     pub code: TokenHash,
     pub session: TokenHash,
+}
+
+impl TypedRequest for CodeExchange {
+    type Reply = TokenRecord;
 }

@@ -1,6 +1,12 @@
 //! Messages of disks.
 
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, DamagedBlock, WriteOrder};
+use eggs_proto::block::{
+    BlockChecked, BlockChecksums, BlockErased, BlockPage, BlockPositions, BlockRefusal, BlockReply,
+    BlockRequest, BlockWritten, BlocksWritten, CheckBlock, DamagedBlock, DamagedBlocks,
+    DescribeBlocks, EraseBlock, ForwardPage, ListBlocks, ListDamagedBlocks, LocateBlocks,
+    PageChecksums, ReadBlock, ReadBlocks, ReadForwards, ReportBlock, StoreForwards, WriteBlocks,
+    WriteOrder,
+};
 use eggs_proto::*;
 use expect_test::expect;
 
@@ -13,36 +19,36 @@ fn block_messages_are_pinned() {
     pin!(
         BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, Locate, Describe, StoreForwards, ReadForwards, WriteMany, ReadMany],
         [
-            BlockRequest::Write { facts: FACTS, expiry: Time(1), capability: TAG },
-            BlockRequest::Read { disk_id, block, page: 1, pages: 2, checksum: Some(Checksum(11)) },
-            BlockRequest::Erase { facts: FACTS, write_expiry: Time(1), capability: TAG },
-            BlockRequest::Check { disk_id, block },
-            BlockRequest::List { disk_id, after: Some(BLOCK), limit: 1 },
-            BlockRequest::Report { disk_id, block, file: FILE, offset: 1 },
-            BlockRequest::Damaged { disk_id },
-            BlockRequest::Locate { disk_id, blocks: vec![block] },
-            BlockRequest::Describe { disk_id, blocks: vec![block] },
-            BlockRequest::StoreForwards { disk_id, forwards: vec![crate::values::forward()] },
-            BlockRequest::ReadForwards { disk_id, from: 1 },
-            BlockRequest::WriteMany { orders: vec![WriteOrder { facts: FACTS, expiry: Time(1), capability: TAG }] },
-            BlockRequest::ReadMany { disk_id, ranges: vec![eggs_proto::block::BlockRange { block, page: 1, pages: 2, checksum: None }] },
+            BlockRequest::Write(WriteOrder { facts: FACTS, expiry: Time(1), capability: TAG }),
+            BlockRequest::Read(ReadBlock { disk_id, block, page: 1, pages: 2, checksum: Some(Checksum(11)) }),
+            BlockRequest::Erase(EraseBlock { facts: FACTS, write_expiry: Time(1), capability: TAG }),
+            BlockRequest::Check(CheckBlock { disk_id, block }),
+            BlockRequest::List(ListBlocks { disk_id, after: Some(BLOCK), limit: 1 }),
+            BlockRequest::Report(ReportBlock { disk_id, block, file: FILE, offset: 1 }),
+            BlockRequest::Damaged(ListDamagedBlocks { disk_id }),
+            BlockRequest::Locate(LocateBlocks { disk_id, blocks: vec![block] }),
+            BlockRequest::Describe(DescribeBlocks { disk_id, blocks: vec![block] }),
+            BlockRequest::StoreForwards(StoreForwards { disk_id, forwards: vec![crate::values::forward()] }),
+            BlockRequest::ReadForwards(ReadForwards { disk_id, from: 1 }),
+            BlockRequest::WriteMany(WriteBlocks { orders: vec![WriteOrder { facts: FACTS, expiry: Time(1), capability: TAG }] }),
+            BlockRequest::ReadMany(ReadBlocks { disk_id, ranges: vec![eggs_proto::block::BlockRange { block, page: 1, pages: 2, checksum: None }] }),
         ],
         golden_file("BlockRequest")
     );
     pin!(
         BlockReply[Written, Pages, Erased, Checked, Blocks, Noted, Damaged, Positions, Described, Forwards, WrittenMany],
         [
-            BlockReply::Written { proof: TAG },
-            BlockReply::Pages { checksums: vec![Checksum(1)] },
-            BlockReply::Erased { proof: TAG },
-            BlockReply::Checked { checksum: Checksum(1), size: 2 },
-            BlockReply::Blocks { blocks: vec![(BLOCK, 1)], more: true },
+            BlockReply::Written(BlockWritten { proof: TAG }),
+            BlockReply::Pages(PageChecksums { checksums: vec![Checksum(1)] }),
+            BlockReply::Erased(BlockErased { proof: TAG }),
+            BlockReply::Checked(BlockChecked { checksum: Checksum(1), size: 2 }),
+            BlockReply::Blocks(BlockPage { blocks: vec![(BLOCK, 1)], more: true }),
             BlockReply::Noted,
-            BlockReply::Damaged { blocks: vec![DamagedBlock { disk_id, block, file: FILE, offset: 1 }] },
-            BlockReply::Positions { positions: vec![1] },
-            BlockReply::Described { checksums: vec![Some(Checksum(1)), None] },
-            BlockReply::Forwards { forwards: vec![crate::values::forward()], next: Some(1) },
-            BlockReply::WrittenMany { proofs: vec![Ok(TAG), Err(BlockRefusal::NoSpace)] },
+            BlockReply::Damaged(DamagedBlocks { blocks: vec![DamagedBlock { disk_id, block, file: FILE, offset: 1 }] }),
+            BlockReply::Positions(BlockPositions { positions: vec![1] }),
+            BlockReply::Described(BlockChecksums { checksums: vec![Some(Checksum(1)), None] }),
+            BlockReply::Forwards(ForwardPage { forwards: vec![crate::values::forward()], next: Some(1) }),
+            BlockReply::WrittenMany(BlocksWritten { proofs: vec![Ok(TAG), Err(BlockRefusal::NoSpace)] }),
         ],
         golden_file("BlockReply")
     );

@@ -3,11 +3,12 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::fsck::{FsckPage, ReportedTree, TreeCursor, TreeFsckPage};
 use eggs_proto::shard::{
-    CommittedFile, DirectoryInfo, DirectoryOutcome, FilePlace, GarbageBlock, JobProgress,
-    LeaseRequest, ListEntry, LockPurpose, LockedDentry, NewDentry, NewTransient, OldVersion,
-    PlacedBlock, QueryRoute, RecallId, RecallRequest, ReleaseAction, RemoveDirectory, Replace,
-    ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest, SharedExtents, StartedFile,
-    TransientInfo, Urgency, Usage,
+    CommittedFile, DirectoryInfo, DirectoryOutcome, ExtentPage, FilePlace, GarbageBlock,
+    GarbagePage, GetUsage, InodePage, JobProgress, LeaseRequest, ListEntry, ListingPage,
+    LockPurpose, LockedDentry, NewDentry, NewTransient, OldVersion, PlacedBlock, QueryRoute,
+    RecallId, RecallRequest, ReleaseAction, RemoveDirectory, Replace, ShardCall, ShardChange,
+    ShardQuery, ShardReply, ShardRequest, SharedExtents, StartedFile, SymlinkTarget, TransientInfo,
+    TransientPage, Urgency, Usage, VersionPage, WalkedPath, XattrValue,
 };
 use eggs_proto::tree::TreeTotals;
 use eggs_proto::*;
@@ -101,24 +102,24 @@ fn shard_replies_are_pinned() {
             ShardReply::Done,
             ShardReply::Dentry(DENTRY),
             ShardReply::Attributes(ATTRIBUTES),
-            ShardReply::Listing { entries: vec![entry], more },
-            ShardReply::Target(vec![1]),
-            ShardReply::Extents { extents: vec![extent()], more, content: ATTRIBUTES.content() },
+            ShardReply::Listing(ListingPage { entries: vec![entry], more }),
+            ShardReply::Target(SymlinkTarget(vec![1])),
+            ShardReply::Extents(ExtentPage { extents: vec![extent()], more, content: ATTRIBUTES.content() }),
             ShardReply::Directory(info),
-            ShardReply::Versions { versions: vec![version], more },
-            ShardReply::Transients { transients: vec![transient], more, now: Time(1) },
-            ShardReply::Inodes { inodes: vec![FILE], more },
-            ShardReply::Garbage { blocks: vec![garbage], more, forwards: vec![(eggs_proto::BlockId(1), crate::values::forward())] },
+            ShardReply::Versions(VersionPage { versions: vec![version], more }),
+            ShardReply::Transients(TransientPage { transients: vec![transient], more, now: Time(1) }),
+            ShardReply::Inodes(InodePage { inodes: vec![FILE], more }),
+            ShardReply::Garbage(GarbagePage { blocks: vec![garbage], more, forwards: vec![(eggs_proto::BlockId(1), crate::values::forward())] }),
             ShardReply::Usage(usage),
             ShardReply::Transient(NewTransient { file: FILE, cookie: COOKIE }),
             ShardReply::Placed(vec![placed]),
             ShardReply::Published(NewDentry { inode: FILE, created: Time(1) }),
             ShardReply::Progress(JobProgress { finished: true }),
             ShardReply::DentryLocked(LockedDentry { inode: Some(FILE) }),
-            ShardReply::Walked { dentries: vec![DENTRY], refusal: Some(Refusal::NotFound) },
+            ShardReply::Walked(WalkedPath { dentries: vec![DENTRY], refusal: Some(Refusal::NotFound) }),
             ShardReply::Started(StartedFile { file: FILE, cookie: COOKIE, blocks: vec![placed] }),
             ShardReply::Reserved(vec![(FILE, COOKIE)]),
-            ShardReply::Xattr(vec![1]),
+            ShardReply::Xattr(XattrValue(vec![1])),
             ShardReply::Xattrs(vec![Xattr { name: xattr_name(), value: vec![1] }]),
             ShardReply::Fsck(FsckPage::default()),
             ShardReply::Tree(TreeTotals::default()),
@@ -259,7 +260,7 @@ fn shard_message_parts_are_pinned() {
             ShardRequest::Query {
                 route: QueryRoute::Leader,
                 place: Some(FilePlace::Name(EntryName { dir: DIR, name: name() })),
-                query: ShardQuery::Usage,
+                query: ShardQuery::Usage(GetUsage),
             },
             ShardRequest::Change {
                 id: ID,
@@ -352,7 +353,7 @@ fn shard_message_parts_are_pinned() {
             Moved 028184808080808004
         "#]]
     );
-    let request = ShardRequest::query(QueryRoute::Leader, ShardQuery::Usage);
+    let request = ShardRequest::query(QueryRoute::Leader, ShardQuery::Usage(GetUsage));
     let call = ShardCall {
         shard: ShardId(200),
         request,

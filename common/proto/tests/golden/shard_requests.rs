@@ -6,17 +6,23 @@ use eggs_proto::redundancy::{ExtentForm, Placement, PlacementRule, Spread};
 use eggs_proto::shard::{
     AbandonDirectory, AbandonedStep, AbortForeign, AbortTransient, AddExtent, AddHole, AddInline,
     AddReference, AdvanceTime, AssignToHdd, AttachDirectory, BeginCollect, BeginRepair,
-    CertifyExtent, ClearPolicy, CollectVersion, CommitContent, ContentChange, ConvertExtent,
-    CreateDirectory, CreateFile, CreateSymlink, CreateTransient, CreateWithExtent,
-    DestroyTransient, DetachDirectory, DirectoryCursor, DirectoryOutcome, DraftAccess, DraftEnding,
-    DraftTerms, DropReference, EndDraft, ErasedBlock, ExtentProofs, FinishRepair, GarbageErased,
-    HardLink, KeepAlive, KeepOld, LastContent, LockDentry, LockKind, LockPurpose, LockSpace,
-    LockVersion, NewContent, NewExtent, PageEdit, Publish, PublishTarget, ReferenceReport,
-    ReleaseAction, ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, RenewDraft,
-    RepairTarget, Replace, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles, ReserveName,
-    RestoreDentry, ReviveDirectory, SaveDraft, SetAttributes, SetLocks, SetPolicy, SetXattr,
-    SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees, ShardChange, ShardQuery,
-    ShareExtents, UndeleteFile, UnlinkFile, WatchFiles,
+    CertifyExtent, CheckRecords, CheckTrees, ClearPolicy, CollectVersion, CommitContent,
+    ContentChange, ConvertExtent, CreateDirectory, CreateFile, CreateSymlink, CreateTransient,
+    CreateWithExtent, DescribeDirectory, DescribeFrozen, DestroyTransient, DetachDirectory,
+    DirectoryCursor, DirectoryOutcome, DraftAccess, DraftEnding, DraftTerms, DropReference,
+    EndDraft, ErasedBlock, ExtentProofs, FilesOnDisk, FinishRepair, GarbageErased, GetCatalog,
+    GetDirectorySettings, GetForms, GetOwners, GetPolicies, GetSchedule, GetTreeTotals, GetUsage,
+    GetUses, GetXattr, HardLink, KeepAlive, KeepOld, LastContent, ListDirectory, ListExtents,
+    ListFlashQueue, ListFrozen, ListHoldingFiles, ListImages, ListQueuedVersions,
+    ListSubdirectories, ListVersions, ListXattrs, LockDentry, LockKind, LockPurpose, LockSpace,
+    LockVersion, LookupName, NewContent, NewExtent, PageEdit, Publish, PublishTarget, ReadLink,
+    ReferenceReport, ReleaseAction, ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry,
+    RenewDraft, RepairTarget, Replace, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles,
+    ReserveName, RestoreDentry, ReviveDirectory, SaveDraft, SetAttributes, SetLocks, SetPolicy,
+    SetXattr, SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees, ShardChange,
+    ShardQuery, ShareExtents, StatInode, SumHeldSpace, TestLock, UndeleteFile, UnlinkFile,
+    VisitCatalogs, VisitDirectories, VisitFiles, VisitFlashQueues, VisitGarbage, VisitSnapshots,
+    VisitTransients, VisitVersionDirectories, WalkPath, WatchFiles,
 };
 use eggs_proto::tree::{FileWatch, TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{QuotaRule, *};
@@ -47,27 +53,27 @@ fn shard_queries_are_pinned() {
             VisitFlashQueues, FlashQueue,
         ],
         [
-            ShardQuery::Lookup { dir: DIR, name: name() },
-            ShardQuery::Stat { inode: FILE },
-            ShardQuery::List { dir: DIR, after: Some(cursor), limit },
-            ShardQuery::ReadLink { inode: FILE },
-            ShardQuery::Extents { file: FILE, offset: 2, limit, cookie: Some(COOKIE), version: Some(FILE) },
-            ShardQuery::Directory { dir: DIR },
-            ShardQuery::Versions { dir: DIR, after: Some(version_key()), limit },
-            ShardQuery::VisitTransients { after: Some((Time(1), FILE)), limit },
-            ShardQuery::VisitDirectories { after, limit },
-            ShardQuery::VisitFiles { after, limit },
-            ShardQuery::VisitGarbage { after: Some(BLOCK), limit },
-            ShardQuery::FilesOnDisk { disk_id: DISK, after, limit },
-            ShardQuery::Usage,
-            ShardQuery::Walk { dir: DIR, names: vec![name()] },
-            ShardQuery::GetXattr { inode: FILE, name: xattr_name() },
-            ShardQuery::ListXattrs { inode: FILE },
-            ShardQuery::Fsck { after: Some(FsckCursor(vec![1, 2])), limit },
-            ShardQuery::Tree { dir: DIR },
-            ShardQuery::FsckTrees { after: Some(TreeCursor::Child(DIR, FILE)), limit: 1 },
-            ShardQuery::TestLock { file: FILE, client: 1, wanted: LOCK },
-            ShardQuery::Owners { file: FILE },
+            ShardQuery::Lookup(LookupName { dir: DIR, name: name() }),
+            ShardQuery::Stat(StatInode { inode: FILE }),
+            ShardQuery::List(ListDirectory { dir: DIR, after: Some(cursor), limit }),
+            ShardQuery::ReadLink(ReadLink { inode: FILE }),
+            ShardQuery::Extents(ListExtents { file: FILE, offset: 2, limit, cookie: Some(COOKIE), version: Some(FILE) }),
+            ShardQuery::Directory(DescribeDirectory { dir: DIR }),
+            ShardQuery::Versions(ListVersions { dir: DIR, after: Some(version_key()), limit }),
+            ShardQuery::VisitTransients(VisitTransients { after: Some((Time(1), FILE)), limit }),
+            ShardQuery::VisitDirectories(VisitDirectories { after, limit }),
+            ShardQuery::VisitFiles(VisitFiles { after, limit }),
+            ShardQuery::VisitGarbage(VisitGarbage { after: Some(BLOCK), limit }),
+            ShardQuery::FilesOnDisk(FilesOnDisk { disk_id: DISK, after, limit }),
+            ShardQuery::Usage(GetUsage),
+            ShardQuery::Walk(WalkPath { dir: DIR, names: vec![name()] }),
+            ShardQuery::GetXattr(GetXattr { inode: FILE, name: xattr_name() }),
+            ShardQuery::ListXattrs(ListXattrs { inode: FILE }),
+            ShardQuery::Fsck(CheckRecords { after: Some(FsckCursor(vec![1, 2])), limit }),
+            ShardQuery::Tree(GetTreeTotals { dir: DIR }),
+            ShardQuery::FsckTrees(CheckTrees { after: Some(TreeCursor::Child(DIR, FILE)), limit: 1 }),
+            ShardQuery::TestLock(TestLock { file: FILE, client: 1, wanted: LOCK }),
+            ShardQuery::Owners(GetOwners { file: FILE }),
             ShardQuery::ListSorted(shard::SortedListing {
                 dir: DIR,
                 prefix: vec![1],
@@ -76,24 +82,24 @@ fn shard_queries_are_pinned() {
                 xattr: xattr_name(),
                 limit,
             }),
-            ShardQuery::VisitVersionDirectories { after, limit, since: Some(3) },
-            ShardQuery::Catalog { tree: DIR },
-            ShardQuery::VisitCatalogs { after, limit },
-            ShardQuery::VisitSnapshots { after: Some(SNAPSHOT.rest_of_chain()) },
-            ShardQuery::DescribeFrozen { inodes: vec![FILE] },
-            ShardQuery::ListFrozen { dir: DIR, from: vec![1], selection: eggs_proto::shard::FrozenSelection::UnlessIn(DIR) },
-            ShardQuery::HeldSpace { after: Some((DIR, FILE)) },
-            ShardQuery::Subdirectories { dir: DIR, limit: 1 },
-            ShardQuery::ListImages { dir: DIR, unless: Some(DIR), after: None },
-            ShardQuery::HoldingFiles { file: FILE },
-            ShardQuery::Settings { dir: DIR },
-            ShardQuery::Policies { dir: DIR },
-            ShardQuery::Forms { dir: DIR },
-            ShardQuery::QueuedVersions { dir: DIR, queue: shard::VersionQueue::Kept, from: Time(2), after: Some(version_key()), limit },
-            ShardQuery::Schedule { tree: DIR },
-            ShardQuery::Uses { subjects: vec![DIR] },
-            ShardQuery::VisitFlashQueues { selection: shard::QueueSelection::Grown, after, limit },
-            ShardQuery::FlashQueue { dir: DIR, after: Some(shard::QueuedFile { written: Time(2), file: FILE }), limit },
+            ShardQuery::VisitVersionDirectories(VisitVersionDirectories { after, limit, since: Some(3) }),
+            ShardQuery::Catalog(GetCatalog { tree: DIR }),
+            ShardQuery::VisitCatalogs(VisitCatalogs { after, limit }),
+            ShardQuery::VisitSnapshots(VisitSnapshots { after: Some(SNAPSHOT.rest_of_chain()) }),
+            ShardQuery::DescribeFrozen(DescribeFrozen { inodes: vec![FILE] }),
+            ShardQuery::ListFrozen(ListFrozen { dir: DIR, from: vec![1], selection: eggs_proto::shard::FrozenSelection::UnlessIn(DIR) }),
+            ShardQuery::HeldSpace(SumHeldSpace { after: Some((DIR, FILE)) }),
+            ShardQuery::Subdirectories(ListSubdirectories { dir: DIR, limit: 1 }),
+            ShardQuery::ListImages(ListImages { dir: DIR, unless: Some(DIR), after: None }),
+            ShardQuery::HoldingFiles(ListHoldingFiles { file: FILE }),
+            ShardQuery::Settings(GetDirectorySettings { dir: DIR }),
+            ShardQuery::Policies(GetPolicies { dir: DIR }),
+            ShardQuery::Forms(GetForms { dir: DIR }),
+            ShardQuery::QueuedVersions(ListQueuedVersions { dir: DIR, queue: shard::VersionQueue::Kept, from: Time(2), after: Some(version_key()), limit }),
+            ShardQuery::Schedule(GetSchedule { tree: DIR }),
+            ShardQuery::Uses(GetUses { subjects: vec![DIR] }),
+            ShardQuery::VisitFlashQueues(VisitFlashQueues { selection: shard::QueueSelection::Grown, after, limit }),
+            ShardQuery::FlashQueue(ListFlashQueue { dir: DIR, after: Some(shard::QueuedFile { written: Time(2), file: FILE }), limit }),
         ],
         golden_file("ShardQuery")
     );
@@ -491,4 +497,17 @@ fn commit_draft_and_lock_parts_are_pinned() {
             On 02
         "#]]
     );
+}
+
+#[test]
+fn changes_that_the_last_release_lacks_need_a_feature() {
+    /// The number of kinds that release 0.3.0 can decode.
+    const RELEASED: usize = 79;
+    let lines = include_str!("../../../../golden/messages/ShardChange.txt").lines();
+    for line in lines.skip(RELEASED) {
+        let (kind, hex) = line.split_once(' ').unwrap();
+        let change: ShardChange =
+            eggs_proto::decode(&hex_simd::decode_to_vec(hex).unwrap()).unwrap();
+        assert!(change.feature().is_some(), "{kind}");
+    }
 }

@@ -4,7 +4,7 @@ use eggs_cdc::{CdcAnswer, TransactionOutcome};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
     AbortForeign, BeginCollect, CollectVersion, DropReference, Replace, ShardChange, ShardQuery,
-    ShardReply,
+    ShardReply, StatInode, TransientPage, VisitTransients,
 };
 use eggs_proto::{InodeId, REPLY_MS, Refusal};
 
@@ -437,7 +437,7 @@ fn collect(w: &mut World) {
 }
 
 fn links(w: &World, inode: InodeId) -> Result<u32, Refusal> {
-    match w.query(inode.shard(), &ShardQuery::Stat { inode })? {
+    match w.query(inode.shard(), &ShardQuery::Stat(StatInode { inode }))? {
         ShardReply::Attributes(found) => Ok(found.links),
         other => panic!("{other:?}"),
     }
@@ -474,9 +474,9 @@ fn a_file_lives_until_its_last_name_in_any_directory_is_collected() {
                 }
             }
             let limit = 9;
-            let transient = ShardQuery::VisitTransients { after: None, limit };
+            let transient = ShardQuery::VisitTransients(VisitTransients { after: None, limit });
             match w.query(file.shard(), &transient) {
-                Ok(ShardReply::Transients { transients, .. }) => {
+                Ok(ShardReply::Transients(TransientPage { transients, .. })) => {
                     assert_eq!(transients.len(), 1, "the file expires");
                 }
                 other => panic!("{other:?}"),

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use eggs_authorize::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView};
 use eggs_proto::cdc::{CdcOperation, EntryName};
-use eggs_proto::shard::{CreateFile, Replace, ShardChange, ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    CreateFile, DescribeDirectory, GetTreeTotals, LookupName, Replace, ShardChange, ShardQuery,
+    ShardReply, StatInode,
+};
 use eggs_proto::{InodeId, Quota, QuotaCharge, QuotaLimits, QuotaRule};
 
 use crate::trees::Forest;
@@ -45,7 +48,7 @@ fn size(world: &World, inode: InodeId) -> QuotaCharge {
             ..below
         };
     }
-    let query = ShardQuery::Stat { inode };
+    let query = ShardQuery::Stat(StatInode { inode });
     let bytes = match world.query(inode.shard(), &query) {
         Ok(ShardReply::Attributes(found)) => found.size.into(),
         other => panic!("{other:?}"),
@@ -165,10 +168,10 @@ fn run(seed: u64, knowledge: Knowledge) -> (usize, usize) {
                 Ok(verdict) => break verdict,
                 Err(query) => query,
             };
-            let (ShardQuery::Directory { dir: inode }
-            | ShardQuery::Tree { dir: inode }
-            | ShardQuery::Lookup { dir: inode, .. }
-            | ShardQuery::Stat { inode }) = &query
+            let (ShardQuery::Directory(DescribeDirectory { dir: inode })
+            | ShardQuery::Tree(GetTreeTotals { dir: inode })
+            | ShardQuery::Lookup(LookupName { dir: inode, .. })
+            | ShardQuery::Stat(StatInode { inode })) = &query
             else {
                 panic!("{query:?}")
             };

@@ -2,7 +2,7 @@
 
 use eggs_cdc::{CdcAnswer, StepOutcome, TransactionOutcome};
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{DestroyTransient, Replace, ShardQuery, ShardReply};
+use eggs_proto::shard::{DestroyTransient, Replace, ShardQuery, ShardReply, StatInode};
 use eggs_proto::{DRAFT_MS, InodeId, REPLY_MS, Refusal};
 
 use crate::world::model::Version;
@@ -32,7 +32,7 @@ fn owned(world: &World, dir: InodeId) -> Vec<InodeId> {
 }
 
 fn stat(world: &World, inode: InodeId) -> Result<ShardReply, Refusal> {
-    world.query(inode.shard(), &ShardQuery::Stat { inode })
+    world.query(inode.shard(), &ShardQuery::Stat(StatInode { inode }))
 }
 
 #[test]

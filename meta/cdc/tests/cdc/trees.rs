@@ -4,8 +4,8 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::fsck::{Finding, FindingCode, FixStep};
 use eggs_proto::shard::{
-    AbortForeign, BeginCollect, CollectVersion, CreateFile, DropReference, Replace, ReportTrees,
-    ShardChange, ShardQuery, ShardReply,
+    AbortForeign, BeginCollect, CollectVersion, CreateFile, DropReference, GetTreeTotals, Replace,
+    ReportTrees, ShardChange, ShardQuery, ShardReply, StatInode,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{InodeId, Refusal, ShardId, Time};
@@ -140,7 +140,10 @@ impl Forest {
     }
 
     fn size_of(&self, inode: InodeId) -> u64 {
-        match self.world.query(inode.shard(), &ShardQuery::Stat { inode }) {
+        match self
+            .world
+            .query(inode.shard(), &ShardQuery::Stat(StatInode { inode }))
+        {
             Ok(ShardReply::Attributes(found)) => found.size,
             Err(Refusal::NotFound) => 0,
             other => panic!("{other:?}"),
@@ -238,7 +241,10 @@ impl Forest {
     }
 
     fn kept(&self, dir: InodeId) -> TreeTotals {
-        match self.world.query(dir.shard(), &ShardQuery::Tree { dir }) {
+        match self
+            .world
+            .query(dir.shard(), &ShardQuery::Tree(GetTreeTotals { dir }))
+        {
             Ok(ShardReply::Tree(totals)) => totals,
             other => panic!("{other:?}"),
         }

@@ -10,9 +10,11 @@ use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::fsck::Finding;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    CommitContent, CommittedFile, ContentChange, CreateFile, CreateTransient, DirectoryInfo,
-    KeepOld, LastContent, NewContent, NewDentry, NewTransient, OldVersion, Replace, ShardChange,
-    ShardQuery, ShardReply, UndeleteFile, UnlinkFile,
+    CheckRecords, CheckTrees, CommitContent, CommittedFile, ContentChange, CreateFile,
+    CreateTransient, DescribeDirectory, DirectoryInfo, InodePage, KeepOld, LastContent,
+    ListDirectory, ListVersions, ListingPage, LookupName, NewContent, NewDentry, NewTransient,
+    OldVersion, Replace, ShardChange, ShardQuery, ShardReply, TransientPage, UndeleteFile,
+    UnlinkFile, VersionPage, VisitDirectories, VisitFiles, VisitTransients,
 };
 use eggs_proto::{InodeId, Name, NewAttributes, QuotaRule, Refusal, RequestId, ShardId};
 
@@ -147,10 +149,10 @@ impl World {
     }
 
     pub fn lookup(&self, entry: &EntryName) -> Result<InodeId, Refusal> {
-        let query = ShardQuery::Lookup {
+        let query = ShardQuery::Lookup(LookupName {
             dir: entry.dir,
             name: entry.name.clone(),
-        };
+        });
         match self.query(entry.dir.shard(), &query)? {
             ShardReply::Dentry(dentry) => Ok(dentry.inode),
             other => panic!("{other:?}"),
@@ -158,20 +160,23 @@ impl World {
     }
 
     pub fn directory(&self, dir: InodeId) -> Result<DirectoryInfo, Refusal> {
-        match self.query(dir.shard(), &ShardQuery::Directory { dir })? {
+        match self.query(
+            dir.shard(),
+            &ShardQuery::Directory(DescribeDirectory { dir }),
+        )? {
             ShardReply::Directory(info) => Ok(info),
             other => panic!("{other:?}"),
         }
     }
 
     pub fn list(&self, dir: InodeId) -> Vec<(Name, InodeId)> {
-        let query = ShardQuery::List {
+        let query = ShardQuery::List(ListDirectory {
             dir,
             after: None,
             limit: 4096,
-        };
+        });
         match self.query(dir.shard(), &query).unwrap() {
-            ShardReply::Listing { entries, more } => {
+            ShardReply::Listing(ListingPage { entries, more }) => {
                 assert!(!more);
                 let pair = |e: eggs_proto::shard::ListEntry| (e.name, e.dentry.inode);
                 entries.into_iter().map(pair).collect()
@@ -181,13 +186,13 @@ impl World {
     }
 
     pub fn versions(&self, dir: InodeId) -> Vec<OldVersion> {
-        let query = ShardQuery::Versions {
+        let query = ShardQuery::Versions(ListVersions {
             dir,
             after: None,
             limit: 4096,
-        };
+        });
         match self.query(dir.shard(), &query) {
-            Ok(ShardReply::Versions { versions, .. }) => versions,
+            Ok(ShardReply::Versions(VersionPage { versions, .. })) => versions,
             Err(Refusal::NotFound) => Vec::new(), // collected
             other => panic!("{other:?}"),
         }
@@ -203,11 +208,12 @@ impl World {
     fn all_directories(&self) -> Vec<(InodeId, DirectoryInfo)> {
         let mut found = Vec::new();
         for shard in self.shards.keys() {
-            let query = ShardQuery::VisitDirectories {
+            let query = ShardQuery::VisitDirectories(VisitDirectories {
                 after: None,
                 limit: 4096,
-            };
-            let ShardReply::Inodes { inodes, .. } = self.query(*shard, &query).unwrap() else {
+            });
+            let ShardReply::Inodes(InodePage { inodes, .. }) = self.query(*shard, &query).unwrap()
+            else {
                 panic!("not a list of inodes")
             };
             let with_info = |dir| (dir, self.directory(dir).unwrap());
@@ -221,12 +227,15 @@ impl World {
         let mut found = BTreeSet::new();
         for shard in self.shards.keys() {
             let (after, limit) = (None, 4096);
-            let all = self.query(*shard, &ShardQuery::VisitFiles { after, limit });
+            let all = self.query(*shard, &ShardQuery::VisitFiles(VisitFiles { after, limit }));
             let after = None;
-            let transient = self.query(*shard, &ShardQuery::VisitTransients { after, limit });
+            let transient = self.query(
+                *shard,
+                &ShardQuery::VisitTransients(VisitTransients { after, limit }),
+            );
             let (
-                Ok(ShardReply::Inodes { inodes, .. }),
-                Ok(ShardReply::Transients { transients, .. }),
+                Ok(ShardReply::Inodes(InodePage { inodes, .. })),
+                Ok(ShardReply::Transients(TransientPage { transients, .. })),
             ) = (all, transient)
             else {
                 panic!("not lists of inodes")
@@ -260,7 +269,7 @@ impl World {
             let mut of_shard = eggs_fsck::ShardJoin::new(eggs_fsck::ScratchSpace::MEMORY);
             let mut after = None;
             loop {
-                let query = ShardQuery::Fsck { after, limit: 10 };
+                let query = ShardQuery::Fsck(CheckRecords { after, limit: 10 });
                 let Ok(ShardReply::Fsck(mut page)) = self.query(*shard, &query) else {
                     panic!("no fsck")
                 };
@@ -274,7 +283,7 @@ impl World {
             findings.extend(of_shard.finish(*shard, Some(&mut join)).unwrap());
             let mut after = None;
             loop {
-                let query = ShardQuery::FsckTrees { after, limit: 3 };
+                let query = ShardQuery::FsckTrees(CheckTrees { after, limit: 3 });
                 let Ok(ShardReply::TreeFsck(page)) = self.query(*shard, &query) else {
                     panic!("no fsck of trees")
                 };

@@ -156,7 +156,7 @@ impl CdcService {
                 let fix = CdcCommand::FixParent { dir, known, parent };
                 let CdcAnswer::Fixed(answer) = propose_command(&group, &fix, deadline).await?
                 else {
-                    return Err(unexpected_reply());
+                    return Err(wrong_answer_error());
                 };
                 Ok(answer.map(|()| CdcReply::Done)?)
             }
@@ -196,7 +196,7 @@ impl CdcService {
             CdcAnswer::Running(transaction) => self.driver.wake.wake_driver(transaction),
             CdcAnswer::Finished { outcome, .. } => return outcome.into_answer(),
             CdcAnswer::Overloaded => return Err(CallError::Overloaded),
-            CdcAnswer::Ignored | CdcAnswer::Fixed(_) => return Err(unexpected_reply()),
+            CdcAnswer::Ignored | CdcAnswer::Fixed(_) => return Err(wrong_answer_error()),
         }
         match tokio::time::timeout_at(deadline.into(), waiting.outcome()).await {
             Ok(Some(outcome)) => outcome.into_answer(),
@@ -217,9 +217,9 @@ async fn propose_command(
 ) -> CallResult<CdcAnswer> {
     let (header, body) = (group.command_header(None), command.encode());
     let reply = group.propose(Command { header, body }, deadline).await;
-    CdcAnswer::decode(&reply.map_err(propose_error)?).ok_or_else(unexpected_reply)
+    CdcAnswer::decode(&reply.map_err(propose_error)?).ok_or_else(wrong_answer_error)
 }
 
-fn unexpected_reply() -> CallError {
-    CallError::Unavailable("the state machine sent an unexpected reply".into())
+fn wrong_answer_error() -> CallError {
+    CallError::Unavailable("the answer of the state machine does not fit the command".into())
 }

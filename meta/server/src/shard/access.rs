@@ -7,8 +7,8 @@ use eggs_host::read_error;
 use eggs_machine::StoreRead;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::shard::{
-    HeldInode, QueryRoute, ShardChange, ShardQuery, ShardReply, ShardRequest, SnapshotUpdate,
-    SortedPage, UpdateSnapshot,
+    HeldInode, ListXattrs, QueryRoute, ShardChange, ShardQuery, ShardReply, ShardRequest,
+    SnapshotUpdate, SortedPage, UpdateSnapshot, WalkedPath,
 };
 use eggs_proto::snapshot::SnapshotHold;
 use eggs_proto::{
@@ -64,10 +64,10 @@ impl ShardService {
                 Ok(ShardReply::Directory(root.await?))
             }
             // The next request of the client shows whether it may search the next directory.
-            ShardReply::Walked { mut dentries, .. } if identity.obeys_modes() => {
+            ShardReply::Walked(WalkedPath { mut dentries, .. }) if identity.obeys_modes() => {
                 dentries.truncate(1);
                 let refusal = None;
-                Ok(ShardReply::Walked { dentries, refusal })
+                Ok(ShardReply::Walked(WalkedPath { dentries, refusal }))
             }
             ShardReply::Xattrs(mut all) if identity.obeys_modes() => {
                 all.retain(|it| identity.may_see_xattr(&it.name));
@@ -142,7 +142,7 @@ impl ShardService {
         let is_for_any_replica = matches!(
             request,
             ShardRequest::Query { route: QueryRoute::AnyReplica, query, .. }
-                if !matches!(query, ShardQuery::ListXattrs { .. })
+                if !matches!(query, ShardQuery::ListXattrs(_))
         );
         if !is_for_any_replica || self.cluster.limits_of(identity) != RateLimits::default() {
             return Err(CallError::Forbidden);
@@ -167,7 +167,7 @@ impl ShardService {
 /// The inode whose extended attributes a request lists.
 const fn listed_xattrs(request: &ShardRequest) -> Option<InodeId> {
     if let ShardRequest::Query { query, .. } = request
-        && let ShardQuery::ListXattrs { inode } = query
+        && let ShardQuery::ListXattrs(ListXattrs { inode }) = query
     {
         return Some(*inode);
     }

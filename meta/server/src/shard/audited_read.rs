@@ -5,7 +5,10 @@
 
 use eggs_authorize::AuditLog;
 use eggs_proto::settings::AuditScope;
-use eggs_proto::shard::{InodeOwner, ShardChange, ShardQuery as Q, ShardRequest};
+use eggs_proto::shard::{
+    InodeOwner, ListDirectory, ListExtents, ListFrozen, ListImages, ListVersions, ReadLink,
+    ShardChange, ShardQuery as Q, ShardRequest,
+};
 use eggs_proto::{CallResult, InodeId};
 use eggs_rpc::Peer;
 use serde_json::json;
@@ -90,45 +93,45 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
         }
     };
     match query {
-        Q::Extents { file, .. } => Some(("read", *file)),
-        Q::ReadLink { inode } => Some(("readlink", *inode)),
-        Q::List { dir, .. }
-        | Q::ListImages { dir, .. }
-        | Q::Versions { dir, .. }
-        | Q::ListFrozen { dir, .. } => Some(("list", *dir)),
+        Q::Extents(ListExtents { file, .. }) => Some(("read", *file)),
+        Q::ReadLink(ReadLink { inode }) => Some(("readlink", *inode)),
+        Q::List(ListDirectory { dir, .. })
+        | Q::ListImages(ListImages { dir, .. })
+        | Q::Versions(ListVersions { dir, .. })
+        | Q::ListFrozen(ListFrozen { dir, .. }) => Some(("list", *dir)),
         Q::ListSorted(listing) => Some(("list", listing.dir)),
-        Q::Lookup { .. }
-        | Q::Stat { .. }
-        | Q::Directory { .. }
-        | Q::Settings { .. }
-        | Q::Policies { .. }
-        | Q::Forms { .. }
-        | Q::VisitTransients { .. }
-        | Q::VisitDirectories { .. }
-        | Q::VisitVersionDirectories { .. }
-        | Q::QueuedVersions { .. }
-        | Q::VisitFlashQueues { .. }
-        | Q::FlashQueue { .. }
-        | Q::Uses { .. }
-        | Q::VisitFiles { .. }
-        | Q::VisitGarbage { .. }
-        | Q::FilesOnDisk { .. }
-        | Q::Catalog { .. }
-        | Q::Schedule { .. }
-        | Q::VisitCatalogs { .. }
-        | Q::VisitSnapshots { .. }
-        | Q::DescribeFrozen { .. }
-        | Q::HeldSpace { .. }
-        | Q::HoldingFiles { .. }
-        | Q::Subdirectories { .. }
-        | Q::Usage
-        | Q::Walk { .. }
-        | Q::GetXattr { .. }
-        | Q::ListXattrs { .. }
-        | Q::Fsck { .. }
-        | Q::Tree { .. }
-        | Q::FsckTrees { .. }
-        | Q::TestLock { .. }
-        | Q::Owners { .. } => None,
+        Q::Lookup(_)
+        | Q::Stat(_)
+        | Q::Directory(_)
+        | Q::Settings(_)
+        | Q::Policies(_)
+        | Q::Forms(_)
+        | Q::VisitTransients(_)
+        | Q::VisitDirectories(_)
+        | Q::VisitVersionDirectories(_)
+        | Q::QueuedVersions(_)
+        | Q::VisitFlashQueues(_)
+        | Q::FlashQueue(_)
+        | Q::Uses(_)
+        | Q::VisitFiles(_)
+        | Q::VisitGarbage(_)
+        | Q::FilesOnDisk(_)
+        | Q::Catalog(_)
+        | Q::Schedule(_)
+        | Q::VisitCatalogs(_)
+        | Q::VisitSnapshots(_)
+        | Q::DescribeFrozen(_)
+        | Q::HeldSpace(_)
+        | Q::HoldingFiles(_)
+        | Q::Subdirectories(_)
+        | Q::Usage(_)
+        | Q::Walk(_)
+        | Q::GetXattr(_)
+        | Q::ListXattrs(_)
+        | Q::Fsck(_)
+        | Q::Tree(_)
+        | Q::FsckTrees(_)
+        | Q::TestLock(_)
+        | Q::Owners(_) => None,
     }
 }

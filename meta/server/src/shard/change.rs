@@ -10,7 +10,10 @@ use eggs_machine::{Command, StoreRead};
 use eggs_proto::damage::DataEvent;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::retention::RetentionDemand;
-use eggs_proto::shard::{ReportTrees, ShardChange, ShardQuery, ShardReply, Touched, Urgency};
+use eggs_proto::shard::{
+    ChangeRequest, DescribeDirectory, ReportTrees, ShardChange, ShardQuery, ShardReply, Touched,
+    Urgency,
+};
 use eggs_proto::{
     CallError, CallResult, InodeId, PolicyKind, Refusal, RequestId, Time, decode, encode,
 };
@@ -172,7 +175,7 @@ impl ShardService {
     fn gather_time(&self, change: &ShardChange, charged: Option<InodeId>) -> Duration {
         let is_covered = |dir: InodeId| self.quotas.is_limited(dir);
         let hurries = self.quotas.has_quotas()
-            && match (change, change.footprint().touched) {
+            && match (change, change.footprint().touched()) {
                 (ShardChange::ReportTrees(ReportTrees { reports }), _) => {
                     reports.iter().any(|report| is_covered(report.parent))
                 }
@@ -203,7 +206,7 @@ impl ShardService {
 
     /// Notes how files will be stored, so that the registry judges a new cluster by it.
     fn note_root_policy(&self, call: &RequestContext<'_>) {
-        let query = ShardQuery::Directory { dir: InodeId::ROOT };
+        let query = ShardQuery::Directory(DescribeDirectory { dir: InodeId::ROOT });
         let read = |store: &dyn StoreRead| self.answer_from(call, store, Time(0), &query);
         if let Ok(ShardReply::Directory(info)) = call.group.read_local(read) {
             let mut placing = info.policies.clone();

@@ -6,7 +6,8 @@
 use eggs_cluster::KnownCluster;
 use eggs_proto::redundancy::ExtentForms;
 use eggs_proto::shard::{
-    DirectoryInfo, LeaseDetail, LeaseRequest, ShardQuery, ShardReply, ShardRequest,
+    DescribeDirectory, DirectoryInfo, GetForms, GetPolicies, LeaseDetail, LeaseRequest, ShardQuery,
+    ShardReply, ShardRequest,
 };
 use eggs_proto::{InodeId, Policy, PolicyKind, PolicySet, SHARED_DOMAINS};
 
@@ -36,12 +37,12 @@ impl PolicyView {
             return Self::AsSet;
         };
         let (dir, view) = match *query {
-            ShardQuery::Directory { dir } => (dir, Self::Schemes),
-            ShardQuery::Policies { dir } => (dir, Self::AsSet),
-            ShardQuery::Forms { dir } => (dir, Self::Forms),
+            ShardQuery::Directory(DescribeDirectory { dir }) => (dir, Self::Schemes),
+            ShardQuery::Policies(GetPolicies { dir }) => (dir, Self::AsSet),
+            ShardQuery::Forms(GetForms { dir }) => (dir, Self::Forms),
             _ => return Self::AsSet,
         };
-        *query = ShardQuery::Directory { dir };
+        *query = ShardQuery::Directory(DescribeDirectory { dir });
         view
     }
 

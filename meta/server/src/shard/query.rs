@@ -3,7 +3,9 @@
 use eggs_host::read_error;
 use eggs_machine::StoreRead;
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{QueryRoute, ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    GetDirectorySettings, QueryClock, QueryRequest, QueryRoute, ShardQuery, ShardReply,
+};
 use eggs_proto::{CallError, CallResult, Refusal, Time};
 use eggs_raft::Group;
 use eggs_rpc::Peer;
@@ -22,8 +24,7 @@ enum QueryOutcome {
 }
 
 impl ShardService {
-    /// Only the leader answers the queries of fsck, because they keep a replica busy for long. It
-    /// also answers tests of locks and queries of uses, because only the leader sees time pass.
+    /// A follower answers only if the route and the footprint of the query permit that.
     pub(super) async fn answer_query(
         &self,
         call: &RequestContext<'_>,
@@ -38,13 +39,7 @@ impl ShardService {
             call.origin
         };
         let sender = QuerySender::of_route(route, role);
-        let needs_leader = matches!(
-            query,
-            ShardQuery::Fsck { .. }
-                | ShardQuery::FsckTrees { .. }
-                | ShardQuery::TestLock { .. }
-                | ShardQuery::Uses { .. }
-        );
+        let needs_leader = query.footprint().needs_leader();
         let group = &call.group;
         let point = if route == QueryRoute::AnyReplica && !needs_leader {
             let point = group.wait_readable_anywhere(call.deadline).await;
@@ -53,7 +48,7 @@ impl ShardService {
             call.ready_to_read().await?;
             None
         };
-        if let ShardQuery::Fsck { .. } = query {
+        if let ShardQuery::Fsck(_) = query {
             return self.run_fsck(call, query).await;
         }
         let now = steady_time(group, &query);
@@ -142,7 +137,9 @@ impl ShardService {
         if let ShardReply::Directory(info) = &mut reply {
             info.has_retention_lock = self.retention.has_lock(info.attributes.inode);
         }
-        if let (ShardQuery::Settings { dir }, ShardReply::Settings(stored)) = (query, &mut reply) {
+        if let (ShardQuery::Settings(GetDirectorySettings { dir }), ShardReply::Settings(stored)) =
+            (query, &mut reply)
+        {
             *stored = eggs_authorize::all_settings(&self.cluster, *dir, std::mem::take(stored))?;
         }
         Ok(reply)
@@ -173,9 +170,8 @@ impl ShardService {
 
 /// The steady time for a query. Most queries need none, and do not pay for reading it.
 fn steady_time(group: &Group, query: &ShardQuery) -> Time {
-    if eggs_shard::needs_time(query) {
-        group.clock().steady
-    } else {
-        Time(0)
+    match query.footprint().clock {
+        QueryClock::Unused => Time(0),
+        QueryClock::Replica | QueryClock::Leader => group.clock().steady,
     }
 }

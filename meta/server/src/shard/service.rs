@@ -9,7 +9,8 @@ use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::shard::{
-    QueryRoute, QuietShard, ShardCall, ShardQuery, ShardReply, ShardRequest, UseTracking,
+    ChangeRequest, GetUsage, QueryRoute, QuietShard, ShardCall, ShardQuery, ShardReply,
+    ShardRequest, UseTracking,
 };
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, decode_request};
 use eggs_raft::Node;
@@ -199,9 +200,13 @@ impl ShardService {
             ),
             ShardRequest::QuietShards => {
                 // A process that is cut off fails this query.
-                let confirmed =
-                    Box::pin(self.answer_query(call, peer, QueryRoute::Leader, ShardQuery::Usage))
-                        .await;
+                let confirmed = Box::pin(self.answer_query(
+                    call,
+                    peer,
+                    QueryRoute::Leader,
+                    ShardQuery::Usage(GetUsage),
+                ))
+                .await;
                 (
                     confirmed.map(|_| ShardReply::Quiet(quiesced_shards(call.node))),
                     MetadataOperation::Query,
@@ -258,7 +263,9 @@ fn quiesced_shards(node: &Node) -> Vec<QuietShard> {
 fn directory_of(request: &ShardRequest) -> Option<eggs_proto::InodeId> {
     match request {
         ShardRequest::Query { query, .. } => query.subject(),
-        ShardRequest::Change { change, .. } => change.footprint().touched.named().first().copied(),
+        ShardRequest::Change { change, .. } => {
+            change.footprint().touched().named().first().copied()
+        }
         ShardRequest::Lease(wanted) => Some(wanted.dir),
         ShardRequest::Leases(_)
         | ShardRequest::QuietShards

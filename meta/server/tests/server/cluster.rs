@@ -12,7 +12,9 @@ use eggs_proto::registry::{
     ConfirmName, GetMap, GetSettings, ListIdentities, RegistryCall, RegistryReply, RegistryRequest,
 };
 use eggs_proto::settings::ClusterSettings;
-use eggs_proto::shard::{QueryRoute, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest};
+use eggs_proto::shard::{
+    LookupName, QueryRoute, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest,
+};
 use eggs_proto::upgrade::Admission;
 use eggs_proto::{
     CallError, CallResult, ClientIdentity, ClusterMap, Epoch, FeatureLevel, GroupInfo, InodeId,
@@ -311,10 +313,10 @@ impl Cluster {
     }
 
     pub async fn lookup(&self, entry: &EntryName) -> Result<InodeId, Refusal> {
-        let query = ShardQuery::Lookup {
+        let query = ShardQuery::Lookup(LookupName {
             dir: entry.dir,
             name: entry.name.clone(),
-        };
+        });
         let shard = entry.dir.shard();
         match self
             .shard(shard, ShardRequest::query(QueryRoute::Leader, query))

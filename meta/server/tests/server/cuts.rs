@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::meta::{BARRIER_MS_MAX, MetaReply, MetaRequest, REHEARSAL_MS};
 use eggs_proto::shard::{
-    CollectVersion, DestroyTransient, QueryRoute, ShardCall, ShardQuery, ShardReply, ShardRequest,
-    UnlinkFile,
+    CollectVersion, DestroyTransient, ListVersions, QueryRoute, ShardCall, ShardQuery, ShardReply,
+    ShardRequest, UnlinkFile, VersionPage,
 };
 use eggs_proto::{CallError, MessageKind, Refusal, encode};
 use eggs_rpc::{Client, ClientLimits, test_cluster};
@@ -80,13 +80,13 @@ async fn a_file_that_expires_after_a_pin_is_destroyed_after_its_release() {
         expected,
     };
     c.change(ROOT, unlink).await.unwrap();
-    let query = ShardQuery::Versions {
+    let query = ShardQuery::Versions(ListVersions {
         dir,
         after: None,
         limit: 1,
-    };
+    });
     let listed = c.shard(ROOT.shard(), ShardRequest::query(QueryRoute::Leader, query));
-    let Ok(ShardReply::Versions { versions, .. }) = listed.await else {
+    let Ok(ShardReply::Versions(VersionPage { versions, .. })) = listed.await else {
         panic!("the shard lists no versions");
     };
     let (key, inode) = (versions[0].key.clone(), versions[0].inode);

@@ -5,8 +5,8 @@ use std::time::Instant;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     CreateTransient, DraftEnding, DraftTerms, EndDraft, LastContent, LeaseDetail, LeaseRequest,
-    NewContent, NewTransient, QueryRoute, RecallId, RecallRequest, SaveDraft, ShardCall,
-    ShardQuery, ShardReply, ShardRequest,
+    LookupName, NewContent, NewTransient, QueryRoute, RecallId, RecallRequest, SaveDraft,
+    ShardCall, ShardQuery, ShardReply, ShardRequest,
 };
 use eggs_proto::{CallError, InodeId, MessageKind, NewAttributes, QuotaRule, Refusal, encode};
 
@@ -99,7 +99,10 @@ async fn followers_send_a_query_that_meets_a_draft_to_the_leader() {
     let place = at(ROOT, "f");
     save_new(&mut c, &place).await;
     let (dir, name, shard) = (ROOT, place.name, ROOT.shard());
-    let request = ShardRequest::query(QueryRoute::AnyReplica, ShardQuery::Lookup { dir, name });
+    let request = ShardRequest::query(
+        QueryRoute::AnyReplica,
+        ShardQuery::Lookup(LookupName { dir, name }),
+    );
     let body = encode(&ShardCall { shard, request });
     let began = Instant::now();
     loop {

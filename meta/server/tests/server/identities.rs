@@ -6,10 +6,13 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::{CdcOperation, CdcRequest};
 use eggs_proto::shard::{
-    ClearPolicy, CommitContent, ContentChange, CreateFile, CreateSymlink, CreateTransient,
-    DirectoryInfo, FilePlace, LeaseDetail, LeaseRequest, LockKind, LockRange, LockSpace, NewDentry,
-    QueryRoute, RenameDentry, Replace, ReserveFiles, SetAttributes, SetLocks, SetXattr,
-    ShardChange, ShardQuery as Q, ShardReply, ShardRequest, ShareExtents, UnlinkFile, Urgency,
+    CheckRecords, ClearPolicy, CommitContent, ContentChange, CreateFile, CreateSymlink,
+    CreateTransient, DescribeDirectory, DirectoryInfo, FilePlace, GetTreeTotals, GetUsage,
+    LeaseDetail, LeaseRequest, ListDirectory, ListExtents, ListVersions, ListXattrs, LockKind,
+    LockRange, LockSpace, LookupName, NewDentry, QueryRoute, RenameDentry, Replace, ReserveFiles,
+    SetAttributes, SetLocks, SetXattr, ShardChange, ShardQuery as Q, ShardReply, ShardRequest,
+    ShareExtents, StatInode, UnlinkFile, Urgency, VisitDirectories, VisitFiles, VisitGarbage,
+    VisitTransients, VisitVersionDirectories, WalkPath,
 };
 use eggs_proto::{
     AccessRight, AttributeChange, CallError, ClientIdentity, Cookie, IdentityRoot, InodeId,
@@ -119,27 +122,27 @@ fn reads(dir: InodeId, file: InodeId) -> Vec<Q> {
     let names = vec![name.clone()];
     let (after, limit) = (None, 100);
     vec![
-        Q::Lookup { dir, name },
-        Q::Walk { dir, names },
-        Q::List { dir, after, limit },
+        Q::Lookup(LookupName { dir, name }),
+        Q::Walk(WalkPath { dir, names }),
+        Q::List(ListDirectory { dir, after, limit }),
         list_sorted(dir),
-        Q::Directory { dir },
-        Q::Versions {
+        Q::Directory(DescribeDirectory { dir }),
+        Q::Versions(ListVersions {
             dir,
             after: None,
             limit,
-        },
-        Q::Tree { dir },
-        Q::Stat { inode: dir },
-        Q::Stat { inode: file },
-        Q::ListXattrs { inode: file },
-        Q::Extents {
+        }),
+        Q::Tree(GetTreeTotals { dir }),
+        Q::Stat(StatInode { inode: dir }),
+        Q::Stat(StatInode { inode: file }),
+        Q::ListXattrs(ListXattrs { inode: file }),
+        Q::Extents(ListExtents {
             file,
             offset: 0,
             limit,
             cookie: None,
             version: None,
-        },
+        }),
     ]
 }
 
@@ -263,8 +266,8 @@ async fn only_the_roots_of_an_identity_are_accessible() {
     for (dir, file) in [(secret.1, secret.2), (ROOT, secret.2)] {
         for asked in reads(dir, file) {
             let shard = match &asked {
-                Q::Stat { inode } | Q::ListXattrs { inode } => inode.shard(),
-                Q::Extents { file, .. } => file.shard(),
+                Q::Stat(StatInode { inode }) | Q::ListXattrs(ListXattrs { inode }) => inode.shard(),
+                Q::Extents(ListExtents { file, .. }) => file.shard(),
                 _ => dir.shard(),
             };
             let text = format!("{asked:?}");
@@ -336,17 +339,17 @@ fn transactions(own: InodeId, other: InodeId, file: InodeId) -> Vec<CdcOperation
 async fn whole_shards(c: &mut Cluster, dir: InodeId) {
     let (after, limit) = (None, 10);
     for asked in [
-        Q::Usage,
-        Q::VisitFiles { after, limit },
-        Q::VisitDirectories { after, limit },
-        Q::VisitVersionDirectories {
+        Q::Usage(GetUsage),
+        Q::VisitFiles(VisitFiles { after, limit }),
+        Q::VisitDirectories(VisitDirectories { after, limit }),
+        Q::VisitVersionDirectories(VisitVersionDirectories {
             after,
             limit,
             since: Some(3),
-        },
-        Q::VisitTransients { after: None, limit },
-        Q::VisitGarbage { after: None, limit },
-        Q::Fsck { after: None, limit },
+        }),
+        Q::VisitTransients(VisitTransients { after: None, limit }),
+        Q::VisitGarbage(VisitGarbage { after: None, limit }),
+        Q::Fsck(CheckRecords { after: None, limit }),
     ] {
         let text = format!("{asked:?}");
         is_denied(query(c, dir.shard(), asked).await, &text);
@@ -421,7 +424,7 @@ async fn files_from_other_shards_need_a_place_below_a_root() {
     c.run(moved(at(home, "f"), at(away, "f"))).await.unwrap();
     switch(&mut c, &identity(&[(top, AccessRight::Write)], &[]));
 
-    let stat = Q::Stat { inode: file };
+    let stat = Q::Stat(StatInode { inode: file });
     is_denied(query(&c, file.shard(), stat.clone()).await, "no place");
     let placed = |place, query| ShardRequest::Query {
         route: QueryRoute::Leader,
@@ -435,7 +438,10 @@ async fn files_from_other_shards_need_a_place_below_a_root() {
     assert!(matches!(found, Ok(ShardReply::Attributes(_))), "{found:?}");
     let wrong = FilePlace::Name(at(away, "another name"));
     let lost = c
-        .shard(file.shard(), placed(wrong, Q::Stat { inode: other }))
+        .shard(
+            file.shard(),
+            placed(wrong, Q::Stat(StatInode { inode: other })),
+        )
         .await;
     let known_shard = matches!(
         lost,
@@ -443,7 +449,7 @@ async fn files_from_other_shards_need_a_place_below_a_root() {
     );
     assert!(known_shard, "{lost:?}");
     for place in [here, FilePlace::Name(at(outside, "f"))] {
-        let asked = placed(place, Q::Stat { inode: other });
+        let asked = placed(place, Q::Stat(StatInode { inode: other }));
         is_denied(c.shard(other.shard(), asked).await, "a file outside");
     }
     // The old version keeps the file for its readers.
@@ -486,12 +492,17 @@ async fn a_directory_that_leaves_the_root_becomes_inaccessible() {
     let dir = c.mkdir(at(top, "d")).await.unwrap();
     let below = c.mkdir(at(dir, "below")).await.unwrap();
     let operator = switch(&mut c, &identity(&[(top, AccessRight::Read)], &[]));
-    let info = query(&c, top.shard(), Q::Directory { dir: top }).await;
+    let info = query(
+        &c,
+        top.shard(),
+        Q::Directory(DescribeDirectory { dir: top }),
+    )
+    .await;
     let Ok(ShardReply::Directory(DirectoryInfo { parent, .. })) = info else {
         panic!("{info:?}");
     };
     assert_eq!(parent, top, "a root has no parent");
-    let asked = Q::Directory { dir: below };
+    let asked = Q::Directory(DescribeDirectory { dir: below });
     query(&c, below.shard(), asked.clone()).await.unwrap();
 
     let restricted = std::mem::replace(&mut c.client, operator);
@@ -560,7 +571,12 @@ async fn expired_forged_and_revoked_credentials_are_refused() {
     assert_eq!(connect(&c).await, addresses.len());
     switch(&mut c, &valid);
     assert_eq!(connect(&c).await, 0);
-    let open = query(&c, top.shard(), Q::Directory { dir: top }).await;
+    let open = query(
+        &c,
+        top.shard(),
+        Q::Directory(DescribeDirectory { dir: top }),
+    )
+    .await;
     open.unwrap();
     c.revoke(&valid);
     let began = Instant::now();

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    AbortTransient, CreateTransient, DiscardVersion, FilePlace, MarkDeleted, MarkerKind,
-    NewTransient, OldVersion, QueryRoute, Replace, SetAttributes, ShardQuery as Q, ShardReply,
-    ShardRequest, UndeleteFile, UnlinkFile,
+    AbortTransient, CreateTransient, DiscardVersion, FilePlace, ListExtents, ListVersions,
+    MarkDeleted, MarkerKind, NewTransient, OldVersion, QueryRoute, Replace, SetAttributes,
+    ShardQuery as Q, ShardReply, ShardRequest, StatInode, UndeleteFile, UnlinkFile, VersionPage,
 };
 use eggs_proto::{AccessRight, AttributeChange, InodeId, Refusal, Time};
 
@@ -14,12 +14,14 @@ use crate::cluster::{ATTRIBUTES, Cluster, at};
 use crate::identities::{BOUND, ROOT, create, identity, is_denied, query, switch};
 
 async fn old_version(c: &Cluster, dir: InodeId, inode: InodeId) -> OldVersion {
-    let asked = Q::Versions {
+    let asked = Q::Versions(ListVersions {
         dir,
         after: None,
         limit: 100,
-    };
-    let ShardReply::Versions { versions, .. } = query(c, dir.shard(), asked).await.unwrap() else {
+    });
+    let ShardReply::Versions(VersionPage { versions, .. }) =
+        query(c, dir.shard(), asked).await.unwrap()
+    else {
         panic!("no versions");
     };
     let mut kept = versions.into_iter().filter(|old| old.owned);
@@ -125,15 +127,15 @@ async fn a_restricted_client_discards_no_version() {
 
 /// Requests of a client that has the file open, and knows where it was.
 fn uses(file: InodeId, place: &EntryName) -> Vec<ShardRequest> {
-    let extents = Q::Extents {
+    let extents = Q::Extents(ListExtents {
         file,
         offset: 0,
         limit: 10,
         cookie: None,
         version: None,
-    };
+    });
     let place = FilePlace::Name(place.clone());
-    [Q::Stat { inode: file }, extents]
+    [Q::Stat(StatInode { inode: file }), extents]
         .into_iter()
         .flat_map(|query| {
             let place = place.clone();

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use eggs_proto::cdc::{CdcOperation, CdcReply};
 use eggs_proto::shard::{
     CommitContent, ContentChange, DraftAccess, DraftEnding, EndDraft, KeepOld, LeaseDetail,
-    LeaseRequest, LockKind, LockSpace, RenameDentry, RenewDraft, Replace, SetAttributes, SetXattr,
-    ShardChange, ShardQuery as Q, ShardReply, ShardRequest, UnlinkFile,
+    LeaseRequest, ListDirectory, ListExtents, ListXattrs, LockKind, LockSpace, RenameDentry,
+    RenewDraft, Replace, SetAttributes, SetXattr, ShardChange, ShardQuery as Q, ShardReply,
+    ShardRequest, StatInode, UnlinkFile, WalkPath, WalkedPath,
 };
 use eggs_proto::{
     AccessRight, AttributeChange, ClientIdentity, InodeId, NewAttributes, Refusal, XattrMode,
@@ -64,19 +65,19 @@ async fn mkdir(
 }
 
 async fn read(c: &Cluster, file: InodeId) -> Result<ShardReply, Refusal> {
-    let extents = Q::Extents {
+    let extents = Q::Extents(ListExtents {
         file,
         offset: 0,
         limit: 10,
         cookie: None,
         version: None,
-    };
+    });
     query(c, file.shard(), extents).await
 }
 
 async fn list(c: &Cluster, dir: InodeId) -> Result<ShardReply, Refusal> {
     let (after, limit) = (None, 10);
-    query(c, dir.shard(), Q::List { dir, after, limit }).await
+    query(c, dir.shard(), Q::List(ListDirectory { dir, after, limit })).await
 }
 
 async fn unlink(c: &mut Cluster, dir: InodeId, name: &str) -> Result<ShardReply, Refusal> {
@@ -133,8 +134,10 @@ async fn reads_obey_file_modes() {
     assert_eq!(page.entries.len(), files.len());
     for (entry, (inode, is_readable)) in page.entries.iter().zip(files) {
         assert_eq!(entry.xattr.is_some(), is_readable);
-        query(&c, inode.shard(), Q::Stat { inode }).await.unwrap();
-        let listed = query(&c, inode.shard(), Q::ListXattrs { inode }).await;
+        query(&c, inode.shard(), Q::Stat(StatInode { inode }))
+            .await
+            .unwrap();
+        let listed = query(&c, inode.shard(), Q::ListXattrs(ListXattrs { inode })).await;
         let has_value = matches!(listed, Ok(ShardReply::Xattrs(all)) if !all[0].value.is_empty());
         assert_eq!(has_value, is_readable);
         match read(&c, inode).await {
@@ -155,7 +158,7 @@ async fn closed_directory_hides_its_subtree() {
     let near = create_as(&mut c, home, "near", public).await.unwrap();
     let far = create_as(&mut c, below, "far", public).await.unwrap();
     let owner = switch(&mut c, &me());
-    query(&c, home.shard(), Q::Stat { inode: home })
+    query(&c, home.shard(), Q::Stat(StatInode { inode: home }))
         .await
         .unwrap();
     is_denied(list(&c, home).await, "list");
@@ -165,8 +168,10 @@ async fn closed_directory_hides_its_subtree() {
     is_denied(read(&c, far).await, "a file below it");
     is_denied(unlink(&mut c, below, "far").await, "unlink below");
     let names = vec![at(ROOT, "home").name, at(home, "near").name];
-    let walked = query(&c, ROOT.shard(), Q::Walk { dir: ROOT, names }).await;
-    assert!(matches!(walked, Ok(ShardReply::Walked { dentries, .. }) if dentries.len() == 1));
+    let walked = query(&c, ROOT.shard(), Q::Walk(WalkPath { dir: ROOT, names })).await;
+    assert!(
+        matches!(walked, Ok(ShardReply::Walked(WalkedPath { dentries, .. })) if dentries.len() == 1)
+    );
 
     // More rights count at once.
     let restricted = std::mem::replace(&mut c.client, owner.clone());

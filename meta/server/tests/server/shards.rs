@@ -1,9 +1,9 @@
 //! Three `eggsshard`: files come and go, and what makes no sense is refused.
 
 use eggs_proto::shard::{
-    AddInline, CreateFile, CreateTransient, DetachDirectory, LastContent, NewDentry, NewTransient,
-    Publish, PublishTarget, QueryRoute, Replace, ShardCall, ShardChange, ShardQuery, ShardReply,
-    ShardRequest,
+    AddInline, CreateFile, CreateTransient, DescribeDirectory, DetachDirectory, LastContent,
+    LookupName, NewDentry, NewTransient, Publish, PublishTarget, QueryRoute, Replace, ShardCall,
+    ShardChange, ShardQuery, ShardReply, ShardRequest, StatInode,
 };
 use eggs_proto::{
     CallError, CallResult, InodeId, InodeKind, MessageKind, ProcessRole, Refusal, ShardId,
@@ -82,7 +82,10 @@ async fn publish_a_transient_file(c: &mut Cluster) {
     });
     let published = c.change(ROOT, publish).await.unwrap();
     assert!(matches!(published, ShardReply::Published(NewDentry { inode, .. }) if inode == file));
-    let query = ShardRequest::query(QueryRoute::Leader, ShardQuery::Stat { inode: file });
+    let query = ShardRequest::query(
+        QueryRoute::Leader,
+        ShardQuery::Stat(StatInode { inode: file }),
+    );
     let stat = c.shard(ROOT.shard(), query).await.unwrap();
     assert!(matches!(stat, ShardReply::Attributes(a) if a.size == 10));
 }
@@ -92,10 +95,10 @@ async fn every_replica_answers_reads(c: &mut Cluster) {
     for round in 0..20 {
         let name = format!("seen-{round}");
         c.change(ROOT, create_file(&name)).await.unwrap();
-        let query = ShardQuery::Lookup {
+        let query = ShardQuery::Lookup(LookupName {
             dir: ROOT,
             name: at(ROOT, &name).name,
-        };
+        });
         let call = ShardCall {
             shard: ROOT.shard(),
             request: ShardRequest::query(QueryRoute::AnyReplica, query),
@@ -139,7 +142,10 @@ async fn nonsense_is_refused(c: &mut Cluster) {
     }
     let call = ShardCall {
         shard: ShardId(7),
-        request: ShardRequest::query(QueryRoute::Leader, ShardQuery::Stat { inode: ROOT }),
+        request: ShardRequest::query(
+            QueryRoute::Leader,
+            ShardQuery::Stat(StatInode { inode: ROOT }),
+        ),
     };
     for (kind, error) in [
         (MessageKind::Raft, CallError::Forbidden),
@@ -149,7 +155,10 @@ async fn nonsense_is_refused(c: &mut Cluster) {
         assert_eq!(answer, Err(error), "{kind:?}");
     }
     let elsewhere = InodeId::new(InodeKind::Directory, ShardId(9), 1);
-    let wrong = ShardRequest::query(QueryRoute::Leader, ShardQuery::Directory { dir: elsewhere });
+    let wrong = ShardRequest::query(
+        QueryRoute::Leader,
+        ShardQuery::Directory(DescribeDirectory { dir: elsewhere }),
+    );
     let answer = c.shard(ShardId(7), wrong).await;
     assert_eq!(answer, Err(Refusal::WrongShard));
     let of_the_coordinator = DetachDirectory {

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::CdcOperation;
 use eggs_proto::shard::{
-    CreateFile, QueryRoute, Replace, ShardChange, ShardQuery, ShardReply, ShardRequest,
+    CreateFile, GetTreeTotals, QueryRoute, Replace, ShardChange, ShardQuery, ShardReply,
+    ShardRequest,
 };
 use eggs_proto::tree::{TreeSums, TreeTotals};
 use eggs_proto::{InodeId, ProcessRole};
@@ -27,7 +28,7 @@ fn create(dir: InodeId, name: &str) -> ShardChange {
 }
 
 async fn tree(c: &Cluster, dir: InodeId) -> TreeTotals {
-    let query = ShardRequest::query(QueryRoute::Leader, ShardQuery::Tree { dir });
+    let query = ShardRequest::query(QueryRoute::Leader, ShardQuery::Tree(GetTreeTotals { dir }));
     match c.shard(dir.shard(), query).await {
         Ok(ShardReply::Tree(totals)) => totals,
         other => panic!("{other:?}"),

@@ -6,11 +6,11 @@ use eggs_proto::shard::{
     AbortForeign, AbortTransient, AddHole, AddInline, AddReference, AdvanceTime, AssignToHdd,
     BeginCollect, BeginRepair, CertifyExtent, ClearPolicy, CollectVersion, CreateFile,
     CreateSymlink, CreateTransient, CreateWithExtent, DestroyTransient, ErasedBlock, ExtentProofs,
-    FinishRepair, GarbageErased, HardLink, KeepAlive, LastContent, NewTransient, Publish,
-    PublishTarget, RemoveDirectory, RemoveXattr, RenameDentry, RepairTarget, Replace,
+    FinishRepair, GarbageErased, HardLink, InodePage, KeepAlive, LastContent, NewTransient,
+    Publish, PublishTarget, RemoveDirectory, RemoveXattr, RenameDentry, RepairTarget, Replace,
     ReplaceBlocks, ReportTrees, ReserveFiles, ReserveName, RestartExtent, SetAttributes, SetPolicy,
-    SetXattr, SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents, UndeleteFile,
-    UnlinkFile, VersionKey,
+    SetXattr, SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents, TransientPage,
+    UndeleteFile, UnlinkFile, VersionKey, VisitFiles, VisitTransients,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
@@ -189,18 +189,19 @@ impl ChangeGenerator {
 
     /// Some blocks of a file, mostly of one that has blocks.
     fn repair_target(&mut self, bench: &Bench) -> RepairTarget {
-        let visit = ShardQuery::VisitFiles {
+        let visit = ShardQuery::VisitFiles(VisitFiles {
             after: None,
             limit: 100,
-        };
-        let Ok(ShardReply::Inodes { inodes, .. }) = bench.query(&visit) else {
+        });
+        let Ok(ShardReply::Inodes(InodePage { inodes, .. })) = bench.query(&visit) else {
             panic!("no files");
         };
-        let visit = ShardQuery::VisitTransients {
+        let visit = ShardQuery::VisitTransients(VisitTransients {
             after: None,
             limit: 100,
-        };
-        let Ok(ShardReply::Transients { transients, .. }) = bench.query(&visit) else {
+        });
+        let Ok(ShardReply::Transients(TransientPage { transients, .. })) = bench.query(&visit)
+        else {
             panic!("no transient files");
         };
         let is_published = |file: &&InodeId| transients.iter().all(|info| info.file != **file);

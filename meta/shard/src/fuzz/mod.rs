@@ -14,10 +14,14 @@ use eggs_proto::fsck::FsckCursor;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::last_use::UseGrain;
 use eggs_proto::shard::{
-    DirectoryCursor, ExpireFile, FillFlashQueues, Lease, LeaseDetail, LeaseRequest, LeasedName,
-    LeasedNames, NameScope, NewTransient, QueueSelection, QueueVersions, RecordUses,
-    SettleFlashQueues, ShardChange as C, ShardQuery as Q, ShardReply, SortedListing, StartedFile,
-    Touched, UnlinkFile, UseEvent, VersionQueue,
+    ChangeRequest, CheckRecords, DescribeDirectory, DirectoryCursor, ExpireFile, FilesOnDisk,
+    FillFlashQueues, GetOwners, GetSchedule, GetTreeTotals, GetUsage, GetUses, GetXattr, InodePage,
+    Lease, LeaseDetail, LeaseRequest, LeasedName, LeasedNames, ListDirectory, ListExtents,
+    ListFlashQueue, ListQueuedVersions, ListVersions, ListXattrs, LookupName, NameScope,
+    NewTransient, QueueSelection, QueueVersions, ReadLink, RecordUses, SettleFlashQueues,
+    ShardChange as C, ShardQuery as Q, ShardReply, SortedListing, StartedFile, StatInode, TestLock,
+    Touched, UnlinkFile, UseEvent, VersionQueue, VisitDirectories, VisitFiles, VisitFlashQueues,
+    VisitGarbage, VisitTransients, WalkPath,
 };
 use eggs_proto::{BlockId, Cookie, DiskId, InodeId, NameHash, ShardId, Time, decode, encode};
 use proptest::prelude::{ProptestConfig, any, prop, proptest};
@@ -41,89 +45,89 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
     }
     let (hash, name) = (NameHash(generator.number()), Some(generator.name()));
     let queries = [
-        Q::Lookup {
+        Q::Lookup(LookupName {
             dir,
             name: generator.name(),
-        },
-        Q::Stat { inode },
-        Q::List {
+        }),
+        Q::Stat(StatInode { inode }),
+        Q::List(ListDirectory {
             dir,
             after: Some(DirectoryCursor { hash, name }),
             limit,
-        },
-        Q::ReadLink { inode },
-        Q::Extents {
+        }),
+        Q::ReadLink(ReadLink { inode }),
+        Q::Extents(ListExtents {
             file: inode,
             offset: generator.number(),
             limit,
             cookie: Some(Cookie(0)),
             version: Some(generator.inode()),
-        },
-        Q::TestLock {
+        }),
+        Q::TestLock(TestLock {
             file: inode,
             client: 0,
             wanted: generator.range(),
-        },
-        Q::Owners { file: inode },
-        Q::Directory { dir },
-        Q::Versions {
+        }),
+        Q::Owners(GetOwners { file: inode }),
+        Q::Directory(DescribeDirectory { dir }),
+        Q::Versions(ListVersions {
             dir,
             after: Some(generator.version().1),
             limit,
-        },
-        Q::QueuedVersions {
+        }),
+        Q::QueuedVersions(ListQueuedVersions {
             dir,
             queue: VersionQueue::Kept,
             from: Time(0),
             after: None,
             limit,
-        },
-        Q::VisitFlashQueues {
+        }),
+        Q::VisitFlashQueues(VisitFlashQueues {
             selection: QueueSelection::All,
             after: Some(dir),
             limit,
-        },
-        Q::FlashQueue {
+        }),
+        Q::FlashQueue(ListFlashQueue {
             dir,
             after: None,
             limit,
-        },
-        Q::Schedule { tree: dir },
-        Q::Uses {
+        }),
+        Q::Schedule(GetSchedule { tree: dir }),
+        Q::Uses(GetUses {
             subjects: vec![dir, inode],
-        },
-        Q::VisitTransients {
+        }),
+        Q::VisitTransients(VisitTransients {
             after: Some((Time(generator.number()), inode)),
             limit,
-        },
-        Q::VisitDirectories {
+        }),
+        Q::VisitDirectories(VisitDirectories {
             after: Some(inode),
             limit,
-        },
-        Q::VisitFiles {
+        }),
+        Q::VisitFiles(VisitFiles {
             after: Some(inode),
             limit,
-        },
-        Q::VisitGarbage {
+        }),
+        Q::VisitGarbage(VisitGarbage {
             after: Some(BlockId(generator.number())),
             limit,
-        },
-        Q::FilesOnDisk {
+        }),
+        Q::FilesOnDisk(FilesOnDisk {
             disk_id: DiskId(generator.number()),
             after: Some(inode),
             limit,
-        },
-        Q::Usage,
-        Q::Tree { dir },
-        Q::Walk {
+        }),
+        Q::Usage(GetUsage),
+        Q::Tree(GetTreeTotals { dir }),
+        Q::Walk(WalkPath {
             dir,
             names: vec![generator.name(), generator.name()],
-        },
-        Q::GetXattr {
+        }),
+        Q::GetXattr(GetXattr {
             inode,
             name: generator.xattr(),
-        },
-        Q::ListXattrs { inode },
+        }),
+        Q::ListXattrs(ListXattrs { inode }),
         Q::ListSorted(SortedListing {
             dir,
             prefix: vec![generator.number() as u8; generator.below(2) as usize],
@@ -132,10 +136,10 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
             xattr: generator.xattr(),
             limit,
         }),
-        Q::Fsck {
+        Q::Fsck(CheckRecords {
             after: Some(FsckCursor(generator.number().to_le_bytes().to_vec())),
             limit,
-        },
+        }),
     ];
     for query in queries {
         let _ = bench.query_as(PeerRole::Server, &query);
@@ -144,11 +148,12 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
 
 /// What a lease of each directory tells.
 fn directories(bench: &Bench) -> BTreeMap<InodeId, Lease> {
-    let visit = Q::VisitDirectories {
+    let visit = Q::VisitDirectories(VisitDirectories {
         after: None,
         limit: 4096,
-    };
-    let Ok(ShardReply::Inodes { inodes, .. }) = bench.query_as(PeerRole::Server, &visit) else {
+    });
+    let Ok(ShardReply::Inodes(InodePage { inodes, .. })) = bench.query_as(PeerRole::Server, &visit)
+    else {
         unreachable!("directories can always be visited");
     };
     let read = StateReader::new(ShardId(0), &bench.store);
@@ -178,7 +183,7 @@ fn touched_by(change: &C, bench: &Bench) -> Touched {
         return Touched::One(terms.place.dir);
     }
     let read = StateReader::new(ShardId(0), &bench.store);
-    with_directory_of(read, change.footprint().touched, change.footprint().file).unwrap()
+    with_directory_of(read, change.footprint().touched(), change.footprint().file).unwrap()
 }
 
 /// Leases depend on this: a change must name each directory in which it alters what a lease has
@@ -313,7 +318,7 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
                 if bench.serve(change.clone()).is_ok() {
                     *accepted.entry(change.kind()).or_insert(0) += 1;
                 }
-                seen = check_touched(&change, change.footprint().touched, &seen, &bench);
+                seen = check_touched(&change, change.footprint().touched(), &seen, &bench);
             }
         }
         if seed % 8 == 2 {

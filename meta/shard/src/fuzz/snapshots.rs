@@ -1,9 +1,11 @@
 //! Changes of snapshots in any order, with any inodes, and reads of what they leave.
 
 use eggs_proto::shard::{
-    BeginSnapshot, CaptureQuery, ComparedNames, DirtyRows, EntryTarget, FreezeAndClean,
-    FreezeInodes, InodeImage, RecordEntries, RecordedEntry, ReleaseSnapshot, ScheduleSnapshots,
-    ScheduleThinned, ShardChange, ShardQuery, SnapshotUpdate, StoreDigests, UpdateSnapshot,
+    BeginSnapshot, CaptureQuery, ComparedNames, DescribeFrozen, DirtyRows, EntryTarget,
+    FreezeAndClean, FreezeInodes, GetCatalog, InodeImage, ListFrozen, ListHoldingFiles, ListImages,
+    RecordEntries, RecordedEntry, ReleaseSnapshot, ScheduleSnapshots, ScheduleThinned, ShardChange,
+    ShardQuery, SnapshotUpdate, StoreDigests, SumHeldSpace, UpdateSnapshot, VisitCatalogs,
+    VisitSnapshots,
 };
 use eggs_proto::snapshot::{
     MerkleDigest, SnapshotId, SnapshotOrigin, SnapshotSchedule, ThinnedSchedule,
@@ -131,36 +133,36 @@ pub(super) fn draw(dice: &mut ChangeGenerator, bench: &Bench) -> ShardChange {
 pub(super) fn ask_about_snapshots(dice: &mut ChangeGenerator, bench: &Bench) {
     let (dir, other) = (read_only_inode(dice, bench), read_only_inode(dice, bench));
     let queries = [
-        ShardQuery::Catalog { tree: dice.dir() },
-        ShardQuery::VisitCatalogs {
+        ShardQuery::Catalog(GetCatalog { tree: dice.dir() }),
+        ShardQuery::VisitCatalogs(VisitCatalogs {
             after: Some(other),
             limit: 1,
-        },
-        ShardQuery::VisitSnapshots {
+        }),
+        ShardQuery::VisitSnapshots(VisitSnapshots {
             after: Some(any_snapshot(dice, bench).rest_of_chain()),
-        },
-        ShardQuery::DescribeFrozen {
+        }),
+        ShardQuery::DescribeFrozen(DescribeFrozen {
             inodes: vec![dir, other],
-        },
-        ShardQuery::ListFrozen {
+        }),
+        ShardQuery::ListFrozen(ListFrozen {
             dir,
             from: vec![dice.number() as u8; dice.below(2) as usize],
             selection: eggs_proto::shard::FrozenSelection::UnlessIn(other),
-        },
-        ShardQuery::ListImages {
+        }),
+        ShardQuery::ListImages(ListImages {
             dir,
             unless: Some(other),
             after: None,
-        },
-        ShardQuery::ListImages {
+        }),
+        ShardQuery::ListImages(ListImages {
             dir,
             unless: None,
             after: None,
-        },
-        ShardQuery::HoldingFiles { file: other },
-        ShardQuery::HeldSpace {
+        }),
+        ShardQuery::HoldingFiles(ListHoldingFiles { file: other }),
+        ShardQuery::HeldSpace(SumHeldSpace {
             after: Some((dir, other)),
-        },
+        }),
     ];
     for query in queries {
         let _ = bench.query(&query);

@@ -8,7 +8,8 @@ use eggs_proto::shard::{
     KeepOld, LastContent, LockKind, LockRange, LockSpace, MakeSubdirectory, MarkDeleted,
     MarkerKind, MoveFile, NewContent, NewTransient, PageEdit, PreallocateExtents,
     RemoveSubdirectory, RenewDraft, Replace, SaveDraft, SetLocks, SettleAbandoned,
-    ShardChange as C, ShardQuery, ShardReply, TraceAncestors, TransientInfo, WatchFiles,
+    ShardChange as C, ShardQuery, ShardReply, TraceAncestors, TransientInfo, TransientPage,
+    VisitTransients, WatchFiles,
 };
 use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, QuotaRule, ShardId, Time};
 
@@ -295,8 +296,11 @@ impl ChangeGenerator {
     /// A draft with its terms. If there is none, any transient file.
     fn draft(&mut self, bench: &Bench) -> (InodeId, Cookie, Option<DraftTerms>) {
         let (after, limit) = (None, 100);
-        let visited = bench.query(&ShardQuery::VisitTransients { after, limit });
-        let Ok(ShardReply::Transients { transients, .. }) = visited else {
+        let visited = bench.query(&ShardQuery::VisitTransients(VisitTransients {
+            after,
+            limit,
+        }));
+        let Ok(ShardReply::Transients(TransientPage { transients, .. })) = visited else {
             panic!("no transient files");
         };
         let with_terms = |TransientInfo { file, .. }| {

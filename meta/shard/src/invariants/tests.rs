@@ -5,9 +5,9 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::fsck::{FindingCode as Code, FixStep, RecountFrom, ShardFix};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AbortTransient, AddReference, CreateSymlink, JobProgress, LockDentry, LockPurpose,
-    NewTransient, ReleaseAction, ReleaseDentry, RenameDentry, Replace, ShardChange, ShardQuery,
-    ShardReply, ShareExtents, UnlinkFile,
+    AbortTransient, AddReference, CheckRecords, CreateSymlink, JobProgress, LockDentry,
+    LockPurpose, NewTransient, ReleaseAction, ReleaseDentry, RenameDentry, Replace, ShardChange,
+    ShardQuery, ShardReply, ShareExtents, UnlinkFile,
 };
 use eggs_proto::{
     BlockId, BlockState, Checksum, DiskId, ExtentBody, FSCK_CURSOR_BYTES_MAX, InodeId, InodeKind,
@@ -568,7 +568,7 @@ fn fsck_of_a_busy_shard_has_no_false_findings() {
     for limit in [1, 7, 60] {
         let (mut after, mut pages, mut moved) = (None, 0, false);
         loop {
-            let query = ShardQuery::Fsck { after, limit };
+            let query = ShardQuery::Fsck(CheckRecords { after, limit });
             let Ok(ShardReply::Fsck(page)) = sample.bench.query(&query) else {
                 panic!("no fsck");
             };
@@ -610,7 +610,10 @@ fn forged_cursors_are_refused() {
     let bench = Bench::new();
     let ask = |bytes| {
         let after = Some(eggs_proto::fsck::FsckCursor(bytes));
-        bench.query_as(PeerRole::Client, &ShardQuery::Fsck { after, limit: 1 })
+        bench.query_as(
+            PeerRole::Client,
+            &ShardQuery::Fsck(CheckRecords { after, limit: 1 }),
+        )
     };
     let encoding = Err(Refusal::Invalid(InvalidArgument::Encoding));
     assert_eq!(ask(vec![1, 2, 3]), encoding);

@@ -6,8 +6,9 @@ use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    ChangeInput, CommitContent, DelegationStage, QueryRoute, RecallRequest, SetLocks,
-    ShardChange as C, ShardQuery as Q, ShardReply, Touched,
+    Alteration, ChangeInput, ChangeRequest, CommitContent, DelegationStage, QueryInput,
+    QueryRequest, QueryRoute, RecallRequest, SetLocks, ShardChange as C, ShardQuery as Q,
+    ShardReply, Touched, WalkedPath,
 };
 use eggs_proto::{InodeId, Name, ShardId, Time};
 
@@ -128,10 +129,11 @@ impl PendingRequest {
             QuerySender::Peer(PeerRole::Client) => None,
             QuerySender::Holder(holder) => Some(holder),
         };
-        let subject = subject_of(query, reply, view.steady);
-        let dir = match (&subject, query) {
+        let input = query.footprint().input;
+        let subject = subject_of(input, reply, view.steady);
+        let dir = match (&subject, input) {
             (Some(DraftSubject::Name(dir, _) | DraftSubject::Directory(dir)), _) => Some(*dir),
-            (_, Q::Stat { inode }) => Some(*inode).filter(|inode| inode.is_directory()),
+            (_, QueryInput::Attributes(inode)) => Some(inode).filter(|inode| inode.is_directory()),
             (_, _) => None,
         };
         let subjects = [subject, delegation_subject(view, dir, holder)?];
@@ -178,7 +180,7 @@ impl PendingRequest {
         let ShardView { shard, store, .. } = view;
         let mut delegated = excluded_by(change);
         let footprint = change.footprint();
-        let mut touched = footprint.touched;
+        let mut touched = footprint.touched();
         let (mut news, mut locks) = (None, None);
         if let C::SaveDraft(_) | C::Commit(CommitContent { draft: Some(_), .. }) = change {
             news = Some(DraftNews::Saved(client));
@@ -199,9 +201,9 @@ impl PendingRequest {
                 wanted: request.locks.clone(),
                 now: view.steady,
             });
-        } else if let C::UpdateSnapshot(update) = change {
-            if update.alters_catalog() && !planted(Bug::CatalogLeaseNotAwaited) {
-                touched = Touched::One(update.snapshot.tree);
+        } else if let Alteration::Catalog(tree) = footprint.alteration {
+            if !planted(Bug::CatalogLeaseNotAwaited) {
+                touched = Touched::One(tree);
             }
         } else if let C::DestroyTransient(expired) = change
             && let Some(terms) = draft_terms(shard, store, expired.file)?
@@ -319,7 +321,7 @@ fn file_subject(inode: InodeId) -> Option<DraftSubject> {
 
 /// The last name that a walk has looked up. All earlier ones are directories.
 fn walked_to(dir: InodeId, names: &[Name], reply: Option<&ShardReply>) -> Option<DraftSubject> {
-    let Some(ShardReply::Walked { dentries, refusal }) = reply else {
+    let Some(ShardReply::Walked(WalkedPath { dentries, refusal })) = reply else {
         return name_subject(dir, names.first()?);
     };
     let entered = match refusal {
@@ -331,63 +333,26 @@ fn walked_to(dir: InodeId, names: &[Name], reply: Option<&ShardReply>) -> Option
 }
 
 /// What a draft could change in the answer to a query.
-fn subject_of(query: &Q, reply: Option<&ShardReply>, now: Time) -> Option<DraftSubject> {
-    match query {
-        Q::Lookup { dir, name } => name_subject(*dir, name),
-        Q::Walk { dir, names } => walked_to(*dir, names, reply),
-        Q::List { dir, .. } | Q::ListImages { dir, .. } | Q::Versions { dir, .. } => {
-            Some(DraftSubject::Directory(*dir))
+fn subject_of(
+    input: QueryInput<'_>,
+    reply: Option<&ShardReply>,
+    now: Time,
+) -> Option<DraftSubject> {
+    match input {
+        QueryInput::Entry(dir, name) => name_subject(dir, name),
+        QueryInput::Path(dir, names) => walked_to(dir, names, reply),
+        QueryInput::Listing(dir) | QueryInput::OldVersions(dir) => {
+            Some(DraftSubject::Directory(dir))
         }
-        Q::ListSorted(listing) => Some(DraftSubject::Directory(listing.dir)),
-        Q::Stat { inode }
-        | Q::GetXattr { inode, .. }
-        | Q::ListXattrs { inode }
-        | Q::Extents {
-            file: inode,
-            version: None,
-            ..
-        } => file_subject(*inode),
-        &Q::TestLock {
-            file,
-            client,
-            wanted,
-        } => Some(DraftSubject::Locks {
-            file,
-            client,
-            wanted: vec![wanted],
+        QueryInput::Attributes(inode) | QueryInput::Content(inode) => file_subject(inode),
+        QueryInput::Locks(test) => Some(DraftSubject::Locks {
+            file: test.file,
+            client: test.client,
+            wanted: vec![test.wanted],
             now,
         }),
-        Q::Extents {
-            version: Some(_), ..
+        QueryInput::Policies(_) | QueryInput::Record(_) | QueryInput::Shard | QueryInput::Check => {
+            None
         }
-        | Q::ReadLink { .. }
-        | Q::Directory { .. }
-        | Q::Tree { .. }
-        | Q::Usage
-        | Q::VisitTransients { .. }
-        | Q::VisitDirectories { .. }
-        | Q::VisitVersionDirectories { .. }
-        | Q::QueuedVersions { .. }
-        | Q::VisitFlashQueues { .. }
-        | Q::FlashQueue { .. }
-        | Q::Uses { .. }
-        | Q::VisitFiles { .. }
-        | Q::VisitGarbage { .. }
-        | Q::Owners { .. }
-        | Q::FilesOnDisk { .. }
-        | Q::Catalog { .. }
-        | Q::Schedule { .. }
-        | Q::VisitCatalogs { .. }
-        | Q::VisitSnapshots { .. }
-        | Q::DescribeFrozen { .. }
-        | Q::ListFrozen { .. }
-        | Q::HeldSpace { .. }
-        | Q::Settings { .. }
-        | Q::Policies { .. }
-        | Q::Forms { .. }
-        | Q::HoldingFiles { .. }
-        | Q::Subdirectories { .. }
-        | Q::Fsck { .. }
-        | Q::FsckTrees { .. } => None,
     }
 }

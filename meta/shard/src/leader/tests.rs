@@ -3,8 +3,9 @@
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     ContentChange, DestroyTransient, DraftAccess, DraftEnding, EndDraft, Lease, LeaseDetail,
-    LeasedFile, LeasedNames, LockKind, LockRange, LockSpace, NewContent, SetLocks, ShardChange,
-    ShardQuery, UnlinkFile,
+    LeasedFile, LeasedNames, ListDirectory, ListExtents, LockKind, LockRange, LockSpace,
+    LookupName, NewContent, SetLocks, ShardChange, ShardQuery, StatInode, TestLock, UnlinkFile,
+    WalkPath,
 };
 use eggs_proto::{DRAFT_MS, RECALL_POLL_MS};
 
@@ -150,7 +151,7 @@ impl DraftBench {
 
 fn lookup(text: &str) -> ShardQuery {
     let (dir, name) = (ROOT, name(text));
-    ShardQuery::Lookup { dir, name }
+    ShardQuery::Lookup(LookupName { dir, name })
 }
 
 #[test]
@@ -162,16 +163,20 @@ fn only_queries_of_clients_that_depend_on_a_draft_wait() {
     let name = name("g");
     let entry = eggs_proto::cdc::EntryName { dir, name };
     b.bench.save(&below, terms(entry, None)).unwrap();
-    let walk = |path: &str| ShardQuery::Walk {
-        dir: ROOT,
-        names: path.split('/').map(crate::testing::name).collect(),
+    let walk = |path: &str| {
+        ShardQuery::Walk(WalkPath {
+            dir: ROOT,
+            names: path.split('/').map(crate::testing::name).collect(),
+        })
     };
-    let extents = |version: Option<InodeId>| ShardQuery::Extents {
-        file: old,
-        offset: 0,
-        limit: 1,
-        cookie: None,
-        version,
+    let extents = |version: Option<InodeId>| {
+        ShardQuery::Extents(ListExtents {
+            file: old,
+            offset: 0,
+            limit: 1,
+            cookie: None,
+            version,
+        })
     };
     let (after, limit) = (None, 1);
     for (query, waits) in [
@@ -183,9 +188,9 @@ fn only_queries_of_clients_that_depend_on_a_draft_wait() {
         (walk("d/g"), true),
         (walk("d/f"), false),
         (walk("d"), false),
-        (ShardQuery::List { dir, after, limit }, true),
-        (ShardQuery::Stat { inode: old }, true),
-        (ShardQuery::Stat { inode: dir }, false),
+        (ShardQuery::List(ListDirectory { dir, after, limit }), true),
+        (ShardQuery::Stat(StatInode { inode: old }), true),
+        (ShardQuery::Stat(StatInode { inode: dir }), false),
         (extents(None), true),
         (extents(Some(old)), false),
     ] {
@@ -487,11 +492,11 @@ fn a_request_that_meets_a_lock_waits_only_for_a_holder_that_answers_recalls() {
         })
     };
     let (client, recallable) = (OTHER, [wanted, LockRange::RECALLABLE]);
-    let test = ShardQuery::TestLock {
+    let test = ShardQuery::TestLock(TestLock {
         file,
         client,
         wanted,
-    };
+    });
     it.change_as_owner(set(OWNER, &[wanted]));
     assert!(it.query_as(PeerRole::Client, &test).is_none());
 

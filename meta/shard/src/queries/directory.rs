@@ -1,15 +1,48 @@
 //! The attributes, parent and policies of a directory.
 
-use eggs_proto::shard::{DirectoryInfo, ShardReply};
-use eggs_proto::{AclKind, InodeId};
+use super::snapshots::frozen;
+use crate::query::{Query, QueryContext};
+use eggs_proto::shard::{
+    DescribeDirectory, DirectoryInfo, GetDirectorySettings, GetForms, GetPolicies,
+};
+use eggs_proto::{AclKind, InodeId, Refusal};
 
 use crate::records::{DirectoryStatus, InodeRecord};
-use crate::result::OpReply;
+use crate::result::OpResult;
 use crate::state::StateReader;
 
-pub(crate) fn answer(read: StateReader<'_>, dir: InodeId) -> OpReply {
+impl Query for DescribeDirectory {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let dir = self.dir;
+        if dir.is_read_only() {
+            return frozen::describe_directory(read, dir);
+        }
+        describe_directory(read, dir)
+    }
+}
+
+impl Query for GetPolicies {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        describe_directory(read, self.dir)
+    }
+}
+
+/// The forms depend on the disks of the cluster, so the server derives them from [`GetPolicies`].
+impl Query for GetForms {
+    fn answer(&self, _: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        Err(Refusal::Unsupported.into())
+    }
+}
+
+impl Query for GetDirectorySettings {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        read.settings(self.dir)
+    }
+}
+
+fn describe_directory(read: StateReader<'_>, dir: InodeId) -> OpResult<DirectoryInfo> {
     let record = read.directory(dir)?;
-    Ok(ShardReply::Directory(DirectoryInfo {
+    Ok(DirectoryInfo {
         attributes: InodeRecord::Directory(record.clone()).attributes(dir),
         acl: read.acl(dir, record.attributes.mode, AclKind::Access)?,
         parent: record.parent,
@@ -20,5 +53,5 @@ pub(crate) fn answer(read: StateReader<'_>, dir: InodeId) -> OpReply {
         },
         versions: record.versions,
         has_retention_lock: false, // the registry has the locks, so the server fills this in
-    }))
+    })
 }

@@ -5,51 +5,48 @@
 
 use std::ops::ControlFlow;
 
+use super::snapshots::frozen;
+use crate::query::{Query, QueryContext};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::ShardReply;
-use eggs_proto::{
-    ContentStamp, Cookie, Extent, ExtentBody, InodeId, InvalidArgument, Refusal, Time,
-};
+use eggs_proto::shard::{ExtentPage, ListExtents};
+use eggs_proto::{ContentStamp, Cookie, Extent, ExtentBody, InodeId, InvalidArgument, Refusal};
 
 use super::page::ReplyPage;
 use crate::keys;
 use crate::records::{ExtentRecord, FileContent, FileLifecycle, FileRecord};
-use crate::result::{OpError, OpReply, OpResult};
+use crate::result::{OpError, OpResult};
 use crate::state::{KeyRange, StateReader, visit_range};
 use eggs_machine::from_bytes;
 
-/// What permits reading a transient file.
-#[derive(Clone, Copy)]
-pub(crate) struct ReadRight {
-    pub(crate) origin: PeerRole,
-    pub(crate) cookie: Option<Cookie>,
-    /// Replaced content that is not kept can be read until its deadline.
-    pub(crate) now: Time,
-}
-
-pub(crate) fn answer(
-    read: StateReader<'_>,
-    id: InodeId,
-    version: Option<InodeId>,
-    offset: u64,
-    limit: u32,
-    right: ReadRight,
-) -> OpReply {
-    let file = read.file(id)?;
-    check_right(&file, right)?;
-    let version = version.unwrap_or(file.stamp(id).version);
-    let (id, file) = if version == file.stamp(id).version {
-        (id, file)
-    } else {
-        read.find_version(id, file, version, right.now)?
-    };
-    let size = file.size();
-    let page = read_page(read, id, file, offset, limit)?;
-    Ok(ShardReply::Extents {
-        extents: page.entries,
-        more: page.more,
-        content: ContentStamp { version, size },
-    })
+impl Query for ListExtents {
+    fn answer(&self, read: StateReader<'_>, context: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let Self {
+            file: id,
+            offset,
+            limit,
+            cookie,
+            version,
+        } = *self;
+        if id.is_read_only() {
+            return frozen::list_extents(read, self);
+        }
+        let file = read.file(id)?;
+        check_right(&file, context.origin, cookie)?;
+        let version = version.unwrap_or(file.stamp(id).version);
+        let (id, file) = if version == file.stamp(id).version {
+            (id, file)
+        } else {
+            // Replaced content that is not kept can be read until its deadline.
+            read.find_version(id, file, version, context.now)?
+        };
+        let size = file.size();
+        let page = read_page(read, id, file, offset, limit)?;
+        Ok(ExtentPage {
+            extents: page.entries,
+            more: page.more,
+            content: ContentStamp { version, size },
+        })
+    }
 }
 
 /// Reads a page of the extents of a file, without asking for a right.
@@ -103,12 +100,11 @@ fn fill_page(
     })
 }
 
-fn check_right(file: &FileRecord, right: ReadRight) -> OpResult<()> {
-    let (FileLifecycle::Transient(transient), PeerRole::Client) = (&file.lifecycle, right.origin)
-    else {
+fn check_right(file: &FileRecord, origin: PeerRole, cookie: Option<Cookie>) -> OpResult<()> {
+    let (FileLifecycle::Transient(transient), PeerRole::Client) = (&file.lifecycle, origin) else {
         return Ok(());
     };
-    match right.cookie {
+    match cookie {
         None => Err(Refusal::NotFound.into()),
         cookie if cookie == transient.cookie => Ok(()),
         Some(_) => Err(Refusal::BadCookie.into()),

@@ -1,14 +1,15 @@
 //! Checks one page of the shard.
 
-use eggs_proto::fsck::FsckCursor;
-use eggs_proto::shard::ShardReply;
+use crate::query::{Query, QueryContext};
+use eggs_proto::shard::CheckRecords;
 
 use crate::invariants;
-use crate::result::OpReply;
+use crate::result::OpResult;
 use crate::state::StateReader;
 
-pub(crate) fn answer(read: StateReader<'_>, after: Option<&FsckCursor>, limit: u32) -> OpReply {
-    Ok(ShardReply::Fsck(invariants::check_page(
-        read, after, limit,
-    )??))
+impl Query for CheckRecords {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let (after, limit) = (self.after.as_ref(), self.limit);
+        Ok(invariants::check_page(read, after, limit)??)
+    }
 }

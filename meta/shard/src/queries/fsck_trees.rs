@@ -5,29 +5,35 @@
 
 use std::ops::ControlFlow;
 
+use crate::query::{Query, QueryContext};
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::InodeId;
 use eggs_proto::fsck::{ReportedTree, TreeCursor, TreeFsckPage};
-use eggs_proto::shard::ShardReply;
+use eggs_proto::shard::CheckTrees;
 use eggs_proto::tree::TreeReport;
 
 use super::page::ReplyPage;
 use crate::keys;
 use crate::records::InodeRecord;
-use crate::result::OpReply;
+use crate::result::OpResult;
 use crate::state::{KeyRange, StateReader, TreeChild, visit_range};
 
 /// Approximate size of an entry, in bytes.
 const ENTRY_BYTES: usize = 80;
 
-pub(crate) fn answer(read: StateReader<'_>, after: Option<TreeCursor>, limit: u32) -> OpReply {
-    let mut page = TreeFsckPage::default();
-    match after {
-        None => list_reported(read, None, limit, &mut page)?,
-        Some(TreeCursor::Directory(last)) => list_reported(read, Some(last), limit, &mut page)?,
-        Some(TreeCursor::Child(dir, child)) => list_children(read, dir, child, limit, &mut page)?,
+impl Query for CheckTrees {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let Self { after, limit } = *self;
+        let mut page = TreeFsckPage::default();
+        match after {
+            None => list_reported(read, None, limit, &mut page)?,
+            Some(TreeCursor::Directory(last)) => list_reported(read, Some(last), limit, &mut page)?,
+            Some(TreeCursor::Child(dir, child)) => {
+                list_children(read, dir, child, limit, &mut page)?
+            }
+        }
+        Ok(page)
     }
-    Ok(ShardReply::TreeFsck(page))
 }
 
 /// Reported totals of directories. After the last directory, the page continues with child records.

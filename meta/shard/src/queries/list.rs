@@ -3,31 +3,34 @@
 //! A locked dentry may be half of a rename. The page ends before it. A page that would begin with
 //! it is refused as `Locked`. So no reader sees half of a rename.
 
+use super::snapshots::frozen;
+use crate::query::{Query, QueryContext};
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::{Dentry, DirectoryCursor, ListEntry, ShardReply};
+use eggs_proto::shard::{Dentry, DirectoryCursor, ListDirectory, ListEntry, ListingPage};
 use eggs_proto::{InodeId, NameHash};
 
 use super::page::ReplyPage;
 use crate::keys;
 use crate::records::DentryRecord;
-use crate::result::{OpError, OpReply, OpResult};
+use crate::result::{OpError, OpResult};
 use crate::state::{KeyRange, StateReader, visit_range};
 use eggs_machine::from_bytes;
 
 /// Approximate size of an entry without its name, in bytes.
 const ENTRY_BYTES: usize = 100;
 
-pub(crate) fn answer(
-    read: StateReader<'_>,
-    dir: InodeId,
-    after: Option<&DirectoryCursor>,
-    limit: u32,
-) -> OpReply {
-    let ReplyPage {
-        mut entries, more, ..
-    } = read_page(read, dir, after, limit)?;
-    describe_all(read, &mut entries)?;
-    Ok(ShardReply::Listing { entries, more })
+impl Query for ListDirectory {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let (dir, after, limit) = (self.dir, self.after.as_ref(), self.limit);
+        if dir.is_read_only() {
+            return frozen::list_directory(read, self);
+        }
+        let ReplyPage {
+            mut entries, more, ..
+        } = read_page(read, dir, after, limit)?;
+        describe_all(read, &mut entries)?;
+        Ok(ListingPage { entries, more })
+    }
 }
 
 /// Reads a page whose entries have only the attributes that their dentries cache.

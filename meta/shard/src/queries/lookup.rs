@@ -1,17 +1,20 @@
 //! Returns the current dentry of a name.
 
+use crate::query::{Query, QueryContext};
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::{Dentry, ShardReply};
+use eggs_proto::shard::{Dentry, LookupName};
 use eggs_proto::{InodeId, Name, Refusal};
 
 use super::snapshots::catalog::catalog_dentry;
 use super::snapshots::frozen;
 use crate::records::DentryRecord;
-use crate::result::{OpReply, OpResult};
+use crate::result::OpResult;
 use crate::state::StateReader;
 
-pub(crate) fn answer(read: StateReader<'_>, dir: InodeId, name: &Name) -> OpReply {
-    Ok(ShardReply::Dentry(find_dentry(read, dir, name)?))
+impl Query for LookupName {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        find_dentry(read, self.dir, &self.name)
+    }
 }
 
 /// The dentry of a name. Refuses names that a transaction has locked.

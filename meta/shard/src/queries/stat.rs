@@ -3,19 +3,28 @@
 //! A file has no link if only old versions own it. Programs that lock a file and then remove it
 //! look at that. The shard cannot tell this of a file that has moved to another shard.
 
-use eggs_proto::shard::ShardReply;
-use eggs_proto::{InodeId, Refusal};
+use super::snapshots::frozen;
+use crate::query::{Query, QueryContext};
+use eggs_proto::Refusal;
+use eggs_proto::shard::StatInode;
 
 use crate::records::InodeRecord;
-use crate::result::OpReply;
+use crate::result::OpResult;
 use crate::state::StateReader;
 
-pub(crate) fn answer(read: StateReader<'_>, inode: InodeId) -> OpReply {
-    read.check_shard(inode)?;
-    let record = read.inode(inode)?.ok_or(Refusal::NotFound)?;
-    let mut attributes = record.attributes(inode);
-    if matches!(&record, InodeRecord::File(file) if file.is_removed() || file.lifecycle.is_held()) {
-        attributes.links = 0;
+impl Query for StatInode {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let inode = self.inode;
+        if inode.is_read_only() {
+            return Ok(frozen::read_image(read, inode)?.attributes);
+        }
+        read.check_shard(inode)?;
+        let record = read.inode(inode)?.ok_or(Refusal::NotFound)?;
+        let mut attributes = record.attributes(inode);
+        if matches!(&record, InodeRecord::File(file) if file.is_removed() || file.lifecycle.is_held())
+        {
+            attributes.links = 0;
+        }
+        Ok(attributes)
     }
-    Ok(ShardReply::Attributes(attributes))
 }

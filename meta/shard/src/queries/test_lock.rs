@@ -1,19 +1,19 @@
 //! Finds a lock of another client that conflicts with a wanted one.
 
-use eggs_proto::shard::{LockRange, ShardReply};
-use eggs_proto::{InodeId, Time};
+use crate::query::{Query, QueryContext};
+use eggs_proto::shard::TestLock;
 
-use crate::result::OpReply;
+use crate::result::OpResult;
 use crate::state::StateReader;
 
-pub(crate) fn answer(
-    read: StateReader<'_>,
-    file: InodeId,
-    client: u64,
-    wanted: LockRange,
-    now: Time,
-) -> OpReply {
-    read.check_shard(file)?;
-    let conflict = read.lock_conflict(file, client, &[wanted], now)?;
-    Ok(ShardReply::LockConflict(conflict))
+impl Query for TestLock {
+    fn answer(&self, read: StateReader<'_>, context: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let Self {
+            file,
+            client,
+            wanted,
+        } = *self;
+        read.check_shard(file)?;
+        Ok(read.lock_conflict(file, client, &[wanted], context.now)?)
+    }
 }

@@ -3,8 +3,9 @@
 use eggs_machine::{Store as _, to_bytes};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AttachDirectory, CreateSymlink, DirectoryCursor, KeepAlive, NewTransient, Replace, ShardQuery,
-    ShardReply,
+    AttachDirectory, CreateSymlink, DirectoryCursor, ExtentPage, FilesOnDisk, InodePage, KeepAlive,
+    ListDirectory, ListExtents, ListingPage, LookupName, NewTransient, Replace, ShardQuery,
+    ShardReply, StatInode, VisitDirectories, VisitFiles,
 };
 use eggs_proto::{
     Cookie, DiskId, Extent, ExtentBody, InodeId, InodeKind, InvalidArgument, NameHash, Refusal,
@@ -26,8 +27,8 @@ fn a_directory_is_listed_page_by_page_in_order_of_hashes() {
     assert_eq!(bench.names(dir), Ok(texts));
     let page = |after| {
         let limit = 1;
-        match bench.query(&ShardQuery::List { dir, after, limit }) {
-            Ok(ShardReply::Listing { entries, .. }) => entries,
+        match bench.query(&ShardQuery::List(ListDirectory { dir, after, limit })) {
+            Ok(ShardReply::Listing(ListingPage { entries, .. })) => entries,
             other => panic!("{other:?}"),
         }
     };
@@ -63,12 +64,12 @@ fn colliding_names_are_listed_once_under_concurrent_changes() {
         }
         let (mut seen, mut after, mut round) = (Vec::new(), None, 0);
         loop {
-            let query = ShardQuery::List {
+            let query = ShardQuery::List(ListDirectory {
                 dir: ROOT,
                 after,
                 limit,
-            };
-            let Ok(ShardReply::Listing { entries, more }) = bench.query(&query) else {
+            });
+            let Ok(ShardReply::Listing(ListingPage { entries, more })) = bench.query(&query) else {
                 panic!("no listing");
             };
             let last = entries.last().expect("a page is never empty here");
@@ -119,10 +120,10 @@ fn entries_of_other_shards_come_without_attributes() {
         transaction: crate::testing::T1,
     };
     bench.serve(attach).unwrap();
-    let lookup = ShardQuery::Lookup {
+    let lookup = ShardQuery::Lookup(LookupName {
         dir: ROOT,
         name: name("d"),
-    };
+    });
     let Ok(ShardReply::Dentry(dentry)) = bench.query(&lookup) else {
         panic!("not found");
     };
@@ -132,20 +133,20 @@ fn entries_of_other_shards_come_without_attributes() {
 #[test]
 fn query_of_the_wrong_inode_is_refused() {
     let mut bench = Bench::of_shard(ShardId(3));
-    let foreign = ShardQuery::Stat { inode: ROOT };
+    let foreign = ShardQuery::Stat(StatInode { inode: ROOT });
     assert_eq!(bench.query(&foreign), Err(Refusal::WrongShard));
     assert_eq!(bench.lookup(ROOT, "a"), Err(Refusal::WrongShard));
     let missing = InodeId::new(InodeKind::File, ShardId(3), 1);
     assert_eq!(bench.stat(missing), Err(Refusal::NotFound));
     assert_eq!(bench.lookup(missing, "a"), Err(Refusal::NotDirectory));
-    let all = ShardQuery::VisitDirectories {
+    let all = ShardQuery::VisitDirectories(VisitDirectories {
         after: None,
         limit: 1,
-    };
-    let none = ShardReply::Inodes {
+    });
+    let none = ShardReply::Inodes(InodePage {
         inodes: Vec::new(),
         more: false,
-    };
+    });
     assert_eq!(bench.query(&all), Ok(none));
     assert_eq!(bench.usage().directories, 0);
     let create = KeepAlive {
@@ -172,15 +173,15 @@ fn extents_are_found_from_any_byte() {
             .unwrap();
     }
     let ask = |offset, limit, cookie, origin| {
-        let query = ShardQuery::Extents {
+        let query = ShardQuery::Extents(ListExtents {
             file,
             offset,
             limit,
             cookie,
             version: None,
-        };
+        });
         match bench.query_as(origin, &query) {
-            Ok(ShardReply::Extents { extents, more, .. }) => {
+            Ok(ShardReply::Extents(ExtentPage { extents, more, .. })) => {
                 let offsets: Vec<u64> = extents.iter().map(|extent| extent.offset).collect();
                 Ok((offsets, more))
             }
@@ -219,19 +220,19 @@ fn content_that_is_kept_with_the_inode_is_shown_as_an_extent() {
         (size, vec![]),
         (u64::MAX, vec![]),
     ] {
-        let query = ShardQuery::Extents {
+        let query = ShardQuery::Extents(ListExtents {
             file,
             offset,
             limit: 0, // counts as 1
             cookie: None,
             version: None,
-        };
+        });
         let (more, content) = (false, bench.stat(file).unwrap().content());
-        let answer = Ok(ShardReply::Extents {
+        let answer = Ok(ShardReply::Extents(ExtentPage {
             extents,
             more,
             content,
-        });
+        }));
         assert_eq!(bench.query(&query), answer, "from {offset}");
     }
 }
@@ -251,7 +252,7 @@ fn extents_are_asked_of_files_only() {
         (file, Refusal::Invalid(InvalidArgument::Kind)),
         (ROOT, Refusal::IsDirectory),
     ] {
-        let query = ShardQuery::current_extents(file, 0, 1);
+        let query = ShardQuery::from(ListExtents::current(file, 0, 1));
         assert_eq!(bench.query(&query), Err(refusal));
     }
 }
@@ -262,21 +263,21 @@ fn files_are_visited_all_together_or_by_disk() {
     let big = bench.create_big_file("big");
     let small = bench.create_file("small");
     let visit = |query| match bench.query(&query) {
-        Ok(ShardReply::Inodes { inodes, more }) => (inodes, more),
+        Ok(ShardReply::Inodes(InodePage { inodes, more })) => (inodes, more),
         other => panic!("{other:?}"),
     };
-    let files = |after, limit| visit(ShardQuery::VisitFiles { after, limit });
+    let files = |after, limit| visit(ShardQuery::VisitFiles(VisitFiles { after, limit }));
     assert_eq!(files(None, 10), (vec![big, small], false));
     assert_eq!(files(None, 1), (vec![big], true));
     assert_eq!(files(Some(big), 10), (vec![small], false));
     let parents = (1..=16)
         .map(DiskId)
         .filter(|disk_id| {
-            let found = visit(ShardQuery::FilesOnDisk {
+            let found = visit(ShardQuery::FilesOnDisk(FilesOnDisk {
                 disk_id: *disk_id,
                 after: None,
                 limit: 10,
-            });
+            }));
             found == (vec![big], false)
         })
         .count();

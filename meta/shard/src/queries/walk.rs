@@ -3,57 +3,61 @@
 //! All lookups use one consistent view. The walk ends early at a name that is missing or locked, or
 //! that does not refer to a directory of this shard. The client follows symlinks itself.
 
-use eggs_proto::shard::{Dentry, ShardReply};
-use eggs_proto::{InodeId, InvalidArgument, Name, WALK_NAMES_MAX};
+use crate::query::{Query, QueryContext};
+use eggs_proto::shard::{Dentry, WalkPath, WalkedPath};
+use eggs_proto::{InvalidArgument, WALK_NAMES_MAX};
 
 use super::lookup::find_dentry;
-use crate::result::{OpError, OpReply};
+use crate::result::{OpError, OpResult};
 use crate::state::StateReader;
 
-pub(crate) fn answer(read: StateReader<'_>, dir: InodeId, names: &[Name]) -> OpReply {
-    if names.is_empty() || names.len() > WALK_NAMES_MAX {
-        return Err(InvalidArgument::List.into());
-    }
-    let mut dentries: Vec<Dentry> = Vec::with_capacity(names.len());
-    let mut at = dir;
-    for name in names {
-        let dentry = match find_dentry(read, at, name) {
-            Ok(dentry) => dentry,
-            Err(OpError::Refused(refusal)) if !dentries.is_empty() => {
-                return Ok(ShardReply::Walked {
-                    dentries,
-                    refusal: Some(refusal),
-                });
-            }
-            Err(stop) => return Err(stop),
-        };
-        dentries.push(dentry);
-        at = dentry.inode;
-        if !at.is_directory() || at.shard() != read.shard {
-            break;
+impl Query for WalkPath {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let Self { dir, ref names } = *self;
+        if names.is_empty() || names.len() > WALK_NAMES_MAX {
+            return Err(InvalidArgument::List.into());
         }
+        let mut dentries: Vec<Dentry> = Vec::with_capacity(names.len());
+        let mut at = dir;
+        for name in names {
+            let dentry = match find_dentry(read, at, name) {
+                Ok(dentry) => dentry,
+                Err(OpError::Refused(refusal)) if !dentries.is_empty() => {
+                    return Ok(WalkedPath {
+                        dentries,
+                        refusal: Some(refusal),
+                    });
+                }
+                Err(stop) => return Err(stop),
+            };
+            dentries.push(dentry);
+            at = dentry.inode;
+            if !at.is_directory() || at.shard() != read.shard {
+                break;
+            }
+        }
+        Ok(WalkedPath {
+            dentries,
+            refusal: None,
+        })
     }
-    Ok(ShardReply::Walked {
-        dentries,
-        refusal: None,
-    })
 }
 
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
         AttachDirectory, CreateDirectory, CreateSymlink, LockDentry, LockPurpose, Replace,
-        ShardChange, ShardQuery,
+        ShardChange, ShardQuery, ShardReply, WalkPath,
     };
-    use eggs_proto::{Refusal, ShardId, TransactionId};
+    use eggs_proto::{InodeId, Refusal, ShardId, TransactionId};
 
     use super::*;
     use crate::testing::{Bench, NEW, ROOT, T1, directory_id, name};
 
     fn walk(bench: &Bench, path: &str) -> Result<(Vec<Dentry>, Option<Refusal>), Refusal> {
         let names = path.split('/').map(name).collect();
-        match bench.query(&ShardQuery::Walk { dir: ROOT, names })? {
-            ShardReply::Walked { dentries, refusal } => Ok((dentries, refusal)),
+        match bench.query(&ShardQuery::Walk(WalkPath { dir: ROOT, names }))? {
+            ShardReply::Walked(WalkedPath { dentries, refusal }) => Ok((dentries, refusal)),
             other => panic!("{other:?}"),
         }
     }

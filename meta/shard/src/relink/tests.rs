@@ -10,8 +10,9 @@ use eggs_proto::forward::{ContentPiece, ExtentFingerprint};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     AddExtent, BeginRepair, ContentChange, ConvertExtent, DiscardUnnamed, FinishRepair,
-    FoundContent, KeepOld, LastContent, NewContent, NewExtent, NewTransient, PageEdit, PlacedBlock,
-    RelinkExtent, RepairTarget, ShardQuery, ShardReply, ShareExtents, StartedFile,
+    FoundContent, GarbagePage, KeepOld, LastContent, NewContent, NewExtent, NewTransient, PageEdit,
+    PlacedBlock, RelinkExtent, RepairTarget, ShardQuery, ShardReply, ShareExtents, StartedFile,
+    VisitGarbage,
 };
 use eggs_proto::{
     BlockId, BlockState, Checksum, Extent, ExtentBlock, ExtentBody, ExtentLayout, InodeId, Refusal,
@@ -220,10 +221,10 @@ impl RestoreBench {
     /// Does what the collector does, but leaves the garbage in the metadata.
     fn erase_garbage(&mut self) {
         let (after, limit) = (None, 4096);
-        let visit = ShardQuery::VisitGarbage { after, limit };
-        let Ok(ShardReply::Garbage {
+        let visit = ShardQuery::VisitGarbage(VisitGarbage { after, limit });
+        let Ok(ShardReply::Garbage(GarbagePage {
             blocks, forwards, ..
-        }) = self.bench.query_as(PeerRole::Server, &visit)
+        })) = self.bench.query_as(PeerRole::Server, &visit)
         else {
             panic!("no garbage");
         };

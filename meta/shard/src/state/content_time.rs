@@ -54,7 +54,8 @@ impl ShardState<'_> {
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
-        DraftEnding, KeepOld, RemoveXattr, SetAttributes, SetXattr, ShardQuery, ShardReply,
+        DraftEnding, GetXattr, KeepOld, ListXattrs, RemoveXattr, SetAttributes, SetXattr,
+        ShardQuery, ShardReply,
     };
     use eggs_proto::{AttributeChange, FeatureLevel, NewTime, XattrMode};
 
@@ -63,11 +64,13 @@ mod tests {
 
     fn changed(bench: &Bench, inode: InodeId) -> Option<FileTime> {
         let name = ContentTime::xattr_name();
-        let ShardReply::Xattr(value) = bench.query(&ShardQuery::GetXattr { inode, name }).ok()?
+        let ShardReply::Xattr(value) = bench
+            .query(&ShardQuery::GetXattr(GetXattr { inode, name }))
+            .ok()?
         else {
             panic!("another reply");
         };
-        let time: ContentTime = decode(&value).unwrap();
+        let time: ContentTime = decode(&value.0).unwrap();
         assert_eq!(time.content, bench.stat(inode).unwrap().content());
         Some(time.changed)
     }
@@ -106,7 +109,7 @@ mod tests {
             assert!(bench.stat(file).unwrap().ctime > then);
             assert_eq!(changed(&bench, file), Some(then));
         }
-        let listed = bench.query(&ShardQuery::ListXattrs { inode: file });
+        let listed = bench.query(&ShardQuery::ListXattrs(ListXattrs { inode: file }));
         assert_eq!(listed, Ok(ShardReply::Xattrs(Vec::new())));
     }
 

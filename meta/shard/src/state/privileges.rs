@@ -40,7 +40,7 @@ impl ShardState<'_> {
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
-        ContentChange, DraftEnding, KeepOld, SetAttributes, SetXattr, ShardQuery,
+        ContentChange, DraftEnding, GetXattr, KeepOld, SetAttributes, SetXattr, ShardQuery,
     };
     use eggs_proto::{AttributeChange, DRAFT_MS, FeatureLevel, XattrMode};
 
@@ -76,7 +76,7 @@ mod tests {
 
     fn privileges(bench: &Bench, inode: InodeId) -> (u32, bool) {
         let name = XattrName::new(CAPABILITIES).unwrap();
-        let capability = bench.query(&ShardQuery::GetXattr { inode, name });
+        let capability = bench.query(&ShardQuery::GetXattr(GetXattr { inode, name }));
         (bench.stat(inode).unwrap().mode, capability.is_ok())
     }
 

@@ -2,9 +2,9 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    CommitContent, CommittedFile, ContentChange, DraftEnding, DraftTerms, EndDraft, ExtentProofs,
-    KeepOld, LastContent, NewContent, NewExtent, NewTransient, PreallocatedExtent, SaveDraft,
-    ShardQuery, ShardReply,
+    CommitContent, CommittedFile, ContentChange, DraftEnding, DraftTerms, EndDraft, ExtentPage,
+    ExtentProofs, KeepOld, LastContent, ListExtents, NewContent, NewExtent, NewTransient,
+    PreallocatedExtent, SaveDraft, ShardQuery, ShardReply,
 };
 use eggs_proto::{ExtentBody, ExtentLayout, InodeId, QuotaRule, Refusal, Scheme};
 
@@ -160,16 +160,16 @@ impl Bench {
 
     /// What a client reads of a version. Each byte in blocks reads as `#`.
     pub(crate) fn read(&self, file: InodeId, version: Option<InodeId>) -> Result<Vec<u8>, Refusal> {
-        let reply = self.query(&ShardQuery::Extents {
+        let reply = self.query(&ShardQuery::Extents(ListExtents {
             file,
             offset: 0,
             limit: 1000,
             cookie: None,
             version,
-        })?;
-        let ShardReply::Extents {
+        }))?;
+        let ShardReply::Extents(ExtentPage {
             extents, content, ..
-        } = reply
+        }) = reply
         else {
             panic!("{reply:?}");
         };

@@ -11,9 +11,11 @@ use eggs_proto::fsck::{FindingCode, ShardFix};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     AddExtent, AddInline, AttachDirectory, CertifyExtent, CreateDirectory, CreateFile,
-    CreateTransient, Dentry, DestroyTransient, DirectoryCursor, JobProgress, LastContent,
-    LockDentry, LockPurpose, NewDentry, NewExtent, NewTransient, OldVersion, PlacedBlock, Publish,
+    CreateTransient, Dentry, DestroyTransient, DirectoryCursor, ExtentPage, GarbagePage, GetUsage,
+    JobProgress, LastContent, ListDirectory, ListExtents, ListVersions, ListingPage, LockDentry,
+    LockPurpose, LookupName, NewDentry, NewExtent, NewTransient, OldVersion, PlacedBlock, Publish,
     PublishTarget, ReleaseAction, ReleaseDentry, Replace, ShardChange, ShardQuery, ShardReply,
+    StatInode, VersionPage, VisitGarbage,
 };
 use eggs_proto::{
     Checksum, ClusterMap, DiskId, DiskInfo, DiskKey, DiskState, ExtentLayout, FailureDomainId,
@@ -246,7 +248,7 @@ impl Bench {
 impl Bench {
     pub(crate) fn lookup(&self, dir: InodeId, text: &str) -> Result<InodeId, Refusal> {
         let name = name(text);
-        match self.query(&ShardQuery::Lookup { dir, name })? {
+        match self.query(&ShardQuery::Lookup(LookupName { dir, name }))? {
             ShardReply::Dentry(dentry) => Ok(dentry.inode),
             other => panic!("{other:?}"),
         }
@@ -256,12 +258,12 @@ impl Bench {
         let mut names = Vec::new();
         let mut after = None;
         loop {
-            let query = ShardQuery::List {
+            let query = ShardQuery::List(ListDirectory {
                 dir,
                 after,
                 limit: 3,
-            };
-            let ShardReply::Listing { entries, more } = self.query(&query)? else {
+            });
+            let ShardReply::Listing(ListingPage { entries, more }) = self.query(&query)? else {
                 panic!("not a listing");
             };
             names.extend(entries.iter().map(|entry| entry.name.to_string()));
@@ -277,46 +279,46 @@ impl Bench {
     }
 
     pub(crate) fn versions(&self, dir: InodeId) -> Vec<OldVersion> {
-        let query = ShardQuery::Versions {
+        let query = ShardQuery::Versions(ListVersions {
             dir,
             after: None,
             limit: 1000,
-        };
+        });
         match self.query(&query) {
-            Ok(ShardReply::Versions { versions, .. }) => versions,
+            Ok(ShardReply::Versions(VersionPage { versions, .. })) => versions,
             other => panic!("{other:?}"),
         }
     }
 
     pub(crate) fn stat(&self, inode: InodeId) -> Result<eggs_proto::Attributes, Refusal> {
-        match self.query(&ShardQuery::Stat { inode })? {
+        match self.query(&ShardQuery::Stat(StatInode { inode }))? {
             ShardReply::Attributes(attributes) => Ok(attributes),
             other => panic!("{other:?}"),
         }
     }
 
     pub(crate) fn usage(&self) -> eggs_proto::shard::Usage {
-        match self.query(&ShardQuery::Usage) {
+        match self.query(&ShardQuery::Usage(GetUsage)) {
             Ok(ShardReply::Usage(usage)) => usage,
             other => panic!("{other:?}"),
         }
     }
 
     pub(crate) fn garbage(&self) -> Vec<eggs_proto::shard::GarbageBlock> {
-        let query = ShardQuery::VisitGarbage {
+        let query = ShardQuery::VisitGarbage(VisitGarbage {
             after: None,
             limit: 1000,
-        };
+        });
         match self.query_as(PeerRole::Server, &query) {
-            Ok(ShardReply::Garbage { blocks, .. }) => blocks,
+            Ok(ShardReply::Garbage(GarbagePage { blocks, .. })) => blocks,
             other => panic!("{other:?}"),
         }
     }
 
     pub(crate) fn extents(&self, file: InodeId) -> Vec<eggs_proto::Extent> {
-        let query = ShardQuery::current_extents(file, 0, 1000);
+        let query = ShardQuery::from(ListExtents::current(file, 0, 1000));
         match self.query_as(PeerRole::Server, &query) {
-            Ok(ShardReply::Extents { extents, .. }) => extents,
+            Ok(ShardReply::Extents(ExtentPage { extents, .. })) => extents,
             other => panic!("{other:?}"),
         }
     }
@@ -464,12 +466,12 @@ impl Bench {
 
     /// The entry that a listing of root shows.
     pub(crate) fn listed(&self, text: &str) -> Option<Dentry> {
-        let query = ShardQuery::List {
+        let query = ShardQuery::List(ListDirectory {
             dir: ROOT,
             after: None,
             limit: 1000,
-        };
-        let Ok(ShardReply::Listing { entries, .. }) = self.query(&query) else {
+        });
+        let Ok(ShardReply::Listing(ListingPage { entries, .. })) = self.query(&query) else {
             panic!("not a listing");
         };
         let mut entries = entries.into_iter();

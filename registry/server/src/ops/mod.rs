@@ -32,7 +32,7 @@ fn check_caller<R, T: Operation<R>>(
 }
 
 macro_rules! dispatch {
-    ($($kind:ident($request:ty) -> $reply:ty,)*) => {
+    ($($kind:ident($request:ty),)*) => {
         /// Returns `None` if the subject may not send the request.
         pub(crate) fn authorize_request(
             subject: &CertificateSubject,

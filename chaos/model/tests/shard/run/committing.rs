@@ -3,8 +3,9 @@
 use eggs_model::{Entry, File, Piece, Target};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    CommitContent, ContentChange, DraftEnding, DraftTerms, EndDraft, KeepOld, LastContent,
-    NewContent, NewTransient, PageEdit, RenewDraft, Replace, SaveDraft, ShardQuery, ShardReply,
+    CommitContent, ContentChange, DraftEnding, DraftTerms, EndDraft, ExtentPage, InodePage,
+    KeepOld, LastContent, ListExtents, NewContent, NewTransient, PageEdit, RenewDraft, Replace,
+    SaveDraft, ShardQuery, ShardReply, VisitFiles,
 };
 use eggs_proto::{Checksum, InodeId, PAGE_BYTES, QuotaRule, Refusal};
 
@@ -253,15 +254,17 @@ impl Run {
         let content: Vec<Piece> = self.model.replace(file, new).unwrap();
         assert_eq!(real, Ok(()));
         assert_eq!(stat(&self.cluster, file).unwrap().version, new);
-        let asked = ShardQuery::Extents {
+        let asked = ShardQuery::Extents(ListExtents {
             file,
             offset: 0,
             limit: 4096,
             cookie: None,
             version: Some(version),
-        };
+        });
         let read = self.cluster.query(&asked);
-        assert!(matches!(read, Ok(ShardReply::Extents { extents, .. }) if extents == before));
+        assert!(
+            matches!(read, Ok(ShardReply::Extents(ExtentPage { extents, .. })) if extents == before)
+        );
         let old = self.unknown_file().unwrap();
         assert!(version == file || version == old);
         if self.model.keeps(at.dir, &content) {
@@ -275,11 +278,11 @@ impl Run {
 
     /// The inode that the shard has just made for replaced content.
     fn unknown_file(&self) -> Option<InodeId> {
-        let all = self.cluster.query(&ShardQuery::VisitFiles {
+        let all = self.cluster.query(&ShardQuery::VisitFiles(VisitFiles {
             after: None,
             limit: 4096,
-        });
-        let Ok(ShardReply::Inodes { inodes, .. }) = all else {
+        }));
+        let Ok(ShardReply::Inodes(InodePage { inodes, .. })) = all else {
             panic!("{all:?}");
         };
         let is_new =

@@ -2,8 +2,9 @@
 
 use eggs_model::{File, Piece};
 use eggs_proto::shard::{
-    BeginSnapshot, JobProgress, NewTransient, ReleaseSnapshot, ShardQuery, ShardReply,
-    ShareExtents, SharedExtents, SnapshotUpdate, StoreDigests, UpdateSnapshot,
+    BeginSnapshot, DescribeFrozen, JobProgress, NewTransient, ReleaseSnapshot, ShardQuery,
+    ShardReply, ShareExtents, SharedExtents, SnapshotUpdate, StoreDigests, UpdateSnapshot,
+    VisitSnapshots,
 };
 use eggs_proto::snapshot::{
     FROZEN_BATCH_MAX, RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotOrigin, SnapshotRange,
@@ -139,7 +140,10 @@ impl Run {
         let mut kept: Vec<SnapshotRange> = Vec::new();
         loop {
             let after = kept.last().copied();
-            match self.cluster.query(&ShardQuery::VisitSnapshots { after }) {
+            match self
+                .cluster
+                .query(&ShardQuery::VisitSnapshots(VisitSnapshots { after }))
+            {
                 Ok(ShardReply::Snapshots(page)) if page.is_empty() => break,
                 Ok(ShardReply::Snapshots(page)) => kept.extend(page),
                 other => panic!("{other:?}"),
@@ -207,7 +211,10 @@ impl Run {
         };
         // Restored content has inherited the digest of another version. The comparison checks it.
         let inodes = vec![frozen];
-        let known = match self.cluster.query(&ShardQuery::DescribeFrozen { inodes }) {
+        let known = match self
+            .cluster
+            .query(&ShardQuery::DescribeFrozen(DescribeFrozen { inodes }))
+        {
             Ok(ShardReply::FrozenInodes(all)) => all[0].digest,
             other => panic!("{other:?}"),
         };

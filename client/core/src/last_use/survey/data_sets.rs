@@ -7,7 +7,7 @@
 //! the rest, or brings those files back. Directories go only after the last file.
 
 use eggs_proto::cdc::RemovalCondition;
-use eggs_proto::shard::{RecordUses, Replace, ShardQuery, UseEvent, UseRecords};
+use eggs_proto::shard::{GetUses, RecordUses, Replace, UseEvent, UseRecords};
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{InodeId, Refusal};
 
@@ -88,7 +88,7 @@ impl<O: SurveyObserver> TreeSurvey<'_, O> {
         loop {
             let page = client.list_versions(dir, after, VERSIONS_PAGE).await?;
             after = page.versions.last().map(|old| old.key.clone());
-            let no_subjects = ShardQuery::Uses { subjects: vec![] };
+            let no_subjects = GetUses { subjects: vec![] };
             let now: UseRecords = client.shard_query(dir.shard(), no_subjects).await?;
             // The newest version of a name gets the name.
             for old in page.versions.iter().rev() {

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use super::records::{KnownUses, SeenSubject};
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::{OptionalResult as _, Page, fold_tree};
+use crate::{ListingPage, OptionalResult as _, fold_tree};
 
 /// Entries per request.
 const PAGE: u32 = 1024;
@@ -182,7 +182,7 @@ impl PendingPage {
         Vec::from_iter(self.names.iter().chain(name).map(Name::as_bytes)).join(&b'/')
     }
 
-    fn following(&self, page: &Page) -> Option<Self> {
+    fn following(&self, page: &ListingPage) -> Option<Self> {
         let after = Some(page.cursor().filter(|_| page.more)?);
         let same = self.clone();
         Some(Self { after, ..same })
@@ -262,10 +262,13 @@ impl<'a, O: SurveyObserver> TreeSurvey<'a, O> {
         (self.rule).is_some_and(|rule| last.unused_ms >= rule.after_ms.max(1))
     }
 
-    async fn list_page(&self, at: &PendingPage) -> Result<Page, ClientError> {
+    async fn list_page(&self, at: &PendingPage) -> Result<ListingPage, ClientError> {
         let listing = (self.client).list_with_attributes(at.dir, at.after.clone(), PAGE);
         let (entries, more) = (Vec::new(), false);
-        Ok(listing.await.if_found()?.unwrap_or(Page { entries, more }))
+        Ok(listing
+            .await
+            .if_found()?
+            .unwrap_or(ListingPage { entries, more }))
     }
 
     async fn enter_page(
@@ -335,7 +338,7 @@ impl<'a, O: SurveyObserver> TreeSurvey<'a, O> {
 
     /// The next page and the subdirectories. Returns true if it has left one out, because the rule
     /// ends at its policy.
-    fn pages_below(&self, at: &PendingPage, page: &Page) -> (Vec<PendingPage>, bool) {
+    fn pages_below(&self, at: &PendingPage, page: &ListingPage) -> (Vec<PendingPage>, bool) {
         let (mut below, mut has_left_out) = (Vec::new(), false);
         for ListEntry { name, dentry, .. } in &page.entries {
             let (dir, own) = (dentry.inode, self.trees.get(&dentry.inode));
@@ -445,7 +448,7 @@ impl<'a, O: SurveyObserver> TreeSurvey<'a, O> {
 }
 
 /// The files and symlinks of a page.
-fn files_of(page: &Page) -> impl Iterator<Item = (&ListEntry, &Attributes)> {
+fn files_of(page: &ListingPage) -> impl Iterator<Item = (&ListEntry, &Attributes)> {
     let files = (page.entries.iter()).filter(|entry| !entry.dentry.inode.is_directory());
     files.filter_map(|entry| Some((entry, entry.dentry.attributes.as_ref()?)))
 }

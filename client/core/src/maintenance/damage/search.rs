@@ -12,14 +12,13 @@ use std::collections::BTreeMap;
 use eggs_proto::damage::{DiskFacts, ExtentRisk};
 use eggs_proto::location::DiskReview;
 use eggs_proto::registry::ListReviews;
-use eggs_proto::shard::{FileOwners, FileStage, ShardQuery, ShardReply};
+use eggs_proto::shard::{FileOwners, FileStage, FilesOnDisk, GetOwners, InodePage};
 use eggs_proto::{DiskId, InodeId, LIST_ENTRIES_MAX, ShardId};
 use futures::future::try_join_all;
 
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::maintenance::Maintenance;
-use crate::raw::shard::unexpected_reply;
 
 /// Requests to one shard at the same time.
 const PARALLEL: usize = 16;
@@ -145,7 +144,7 @@ impl<'a> Maintenance<'a> {
         self,
         file: InodeId,
     ) -> Result<Option<FileOwners>, ClientError> {
-        let query = ShardQuery::Owners { file };
+        let query = GetOwners { file };
         match self.shard_query(file.shard(), query).await {
             Err(error) if error.is_not_found() => Ok(None),
             owners => owners.map(Some),
@@ -160,14 +159,12 @@ impl<'a> Maintenance<'a> {
         after: Option<InodeId>,
         limit: u32,
     ) -> Result<(Vec<InodeId>, Option<InodeId>), ClientError> {
-        let query = ShardQuery::FilesOnDisk {
+        let query = FilesOnDisk {
             disk_id,
             after,
             limit,
         };
-        let ShardReply::Inodes { inodes, more } = self.shard_query(shard, query).await? else {
-            return Err(unexpected_reply(shard));
-        };
+        let InodePage { inodes, more } = self.shard_query(shard, query).await?;
         let next = inodes.last().copied().filter(|_| more);
         Ok((inodes, next))
     }

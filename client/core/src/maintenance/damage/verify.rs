@@ -1,7 +1,7 @@
 //! Lets disks verify blocks, and marks the damaged ones in the metadata. For servers.
 
 use bytes::Bytes;
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
+use eggs_proto::block::{BlockChecked, BlockRefusal, CheckBlock};
 use eggs_proto::damage::DataEvent;
 use eggs_proto::shard::MarkBlocks;
 use eggs_proto::{BlockState, Extent, ExtentBlock, ExtentBody, InodeId};
@@ -61,17 +61,17 @@ impl Maintenance<'_> {
     /// Lets the disk read and verify a whole block of so many bytes.
     pub async fn check_block(self, block: &ExtentBlock, bytes: u64) -> BlockCondition {
         let disk_id = block.disk_id;
-        let request = BlockRequest::Check {
+        let request = CheckBlock {
             disk_id,
             block: block.block,
         };
         match self.block_request(disk_id, request, Bytes::new()).await {
-            Ok((BlockReply::Checked { checksum, size }, _))
+            Ok((BlockChecked { checksum, size }, _))
                 if checksum == block.checksum && size == bytes =>
             {
                 BlockCondition::Intact
             }
-            Ok((BlockReply::Checked { .. }, _))
+            Ok((_, _))
             | Err(ClientError::Block {
                 refusal:
                     BlockRefusal::NotFound
@@ -80,7 +80,7 @@ impl Maintenance<'_> {
                     | BlockRefusal::Unreadable,
                 ..
             }) => BlockCondition::Damaged,
-            Ok(_) | Err(_) => BlockCondition::Unknown,
+            Err(_) => BlockCondition::Unknown,
         }
     }
 
@@ -92,7 +92,7 @@ impl Maintenance<'_> {
     /// safe.
     pub async fn report_if_absent(self, block: &ExtentBlock) -> Result<(), ClientError> {
         let (disk_id, block) = (block.disk_id, block.block);
-        let request = BlockRequest::Check { disk_id, block };
+        let request = CheckBlock { disk_id, block };
         match self.block_request(disk_id, request, Bytes::new()).await {
             Err(ClientError::Block {
                 refusal: BlockRefusal::NotFound,

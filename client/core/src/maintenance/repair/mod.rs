@@ -21,7 +21,6 @@ use crate::error::ClientError;
 use crate::flow::IdleDeadline;
 use crate::health::DiskFault;
 use crate::maintenance::Maintenance;
-use crate::raw::shard::unexpected_reply;
 use crate::read::{RebuildSource, RebuiltBlock};
 use crate::write::{RENEW_AFTER, write_block};
 
@@ -116,11 +115,21 @@ impl Maintenance<'_> {
                         return Err(error);
                     }
                     // Reading took so long that the blocks need new capabilities.
-                    (repair, is_renewed) = (begin().ok_or_else(|| unexpected_reply(shard))?, true);
+                    (repair, is_renewed) = (
+                        begin().ok_or_else(|| {
+                            ClientError::from_shard(shard, "an extent that cannot be repaired")
+                        })?,
+                        true,
+                    );
                     RepairEvent::Begun
                 }
                 RepairAction::End(repaired) => return Ok(repaired),
-                RepairAction::Unexpected => return Err(unexpected_reply(shard)),
+                RepairAction::Unexpected => {
+                    return Err(ClientError::from_shard(
+                        shard,
+                        "a reply that does not fit the step of a repair",
+                    ));
+                }
             };
         }
     }
@@ -142,7 +151,9 @@ impl Maintenance<'_> {
             return Ok(results.into_iter().map(Result::ok).collect());
         }
         let first = results.into_iter().find_map(Result::err);
-        Err(first.unwrap_or_else(|| unexpected_reply(file.shard())))
+        Err(first.unwrap_or_else(|| {
+            ClientError::from_shard(file.shard(), "no place for a repaired block")
+        }))
     }
 
     async fn write_repaired(

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::TypedRequest;
+use crate::location::DiskReview;
 use crate::{DiskId, DiskKey, DiskState, FailureDomainId, NodeId, StorageClass};
 
 /// Returns the keys of disks. Unknown disks are omitted.
@@ -11,10 +13,18 @@ pub struct GetKeys {
     pub disks: Vec<DiskId>,
 }
 
+impl TypedRequest for GetKeys {
+    type Reply = Vec<(DiskId, DiskKey)>;
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetDiskState {
     pub disk_id: DiskId,
     pub state: DiskState,
+}
+
+impl TypedRequest for SetDiskState {
+    type Reply = ();
 }
 
 /// Returns the condition of at most [`PAGE_DISKS_MAX`](crate::PAGE_DISKS_MAX) disks, ordered by id.
@@ -24,9 +34,17 @@ pub struct ListDisks {
     pub after: Option<DiskId>,
 }
 
+impl TypedRequest for ListDisks {
+    type Reply = Vec<DiskCondition>;
+}
+
 /// Returns the first disks under review, ordered by id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListReviews;
+
+impl TypedRequest for ListReviews {
+    type Reply = Vec<DiskReview>;
+}
 
 /// The recent latencies of the disks of a process. The leader replicates them in batches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,9 +57,17 @@ pub struct ProcessLatencies {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportDamage(pub NodeId);
 
+impl TypedRequest for ReportDamage {
+    type Reply = ();
+}
+
 /// Returns the block servers that have recently sent [`ReportDamage`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListDamageReporters;
+
+impl TypedRequest for ListDamageReporters {
+    type Reply = Vec<NodeId>;
+}
 
 /// A disk as its process knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::TypedRequest;
 use crate::{InodeId, Time};
 
 /// Most mirrors that the registry watches.
@@ -56,9 +57,17 @@ pub struct ReportScheduledJob {
     pub progress: Option<ScheduledJobProgress>,
 }
 
+impl TypedRequest for ReportScheduledJob {
+    type Reply = ();
+}
+
 /// Lists all scheduled jobs in their order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListScheduledJobs;
+
+impl TypedRequest for ListScheduledJobs {
+    type Reply = Vec<ScheduledJobStatus>;
+}
 
 /// A scheduled job as the registry sees it now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

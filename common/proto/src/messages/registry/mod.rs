@@ -56,73 +56,73 @@ pub trait TypedRequest: Into<RegistryRequest> {
     }
 }
 
-/// Calls the macro `$generate` with the list of all requests: `Kind(Request) -> Reply`.
+/// Calls the macro `$generate` with the list of all requests: `Kind(Request)`.
 ///
 /// The position of a request is its number on the wire: add new ones at the end.
 #[macro_export]
 macro_rules! registry_requests {
     ($generate:ident) => {
         $generate! {
-            GetMap(GetMap) -> RegistryReply,
-            GetMapPart(MapPart) -> MapChanges,
-            GetLastKnown(GetLastKnown) -> LastKnown,
-            GetHealth(GetHealth) -> HealthReport,
-            GetDataStatus(GetDataStatus) -> DataStatus,
-            ListWork(ListWork) -> Vec<WorkStatus>,
-            GetUpgradeStatus(GetUpgradeStatus) -> UpgradeStatus,
-            ListLostProcesses(ListLostProcesses) -> Vec<LostProcess>,
-            ReportProgram(ReportProgram) -> Admission,
-            RegisterNode(RegisterNode) -> (),
-            DescribeNode(DescribeNode) -> (),
-            ReportMetricsAddress(ReportMetricsAddress) -> (),
-            Heartbeat(Heartbeat) -> Option<HeartbeatAck>,
-            ClaimLocation(LocationClaim) -> ClaimVerdicts,
-            ClaimName(ClaimName) -> (),
-            ConfirmName(ConfirmName) -> (),
-            NameSuccessor(NameSuccessor) -> Succession,
-            RetireNode(RetireNode) -> (),
-            ReportMembers(ReportMembers) -> Vec<GroupMembers>,
-            ReportReplicas(ReportReplicas) -> (),
-            GetStorePosition(GetStorePosition) -> Option<StorePosition>,
-            ReportSpace(ReportSpace) -> (),
-            ReportSchemes(ReportSchemes) -> (),
-            ReplaceSchemes(ReplaceSchemes) -> (),
-            ReportWork(ReportWork) -> Vec<WorkStatus>,
-            NoteData(DataEvent) -> (),
-            GetClock(GetClock) -> ClockReading,
-            ReportClock(ReportClock) -> ClockReading,
-            GetKeys(GetKeys) -> Vec<(DiskId, DiskKey)>,
-            SetDiskState(SetDiskState) -> (),
-            ListDisks(ListDisks) -> Vec<DiskCondition>,
-            ListReviews(ListReviews) -> Vec<DiskReview>,
-            NoteReview(ReviewProgress) -> (),
-            ReportDamage(ReportDamage) -> (),
-            ListDamageReporters(ListDamageReporters) -> Vec<NodeId>,
-            GetSettings(GetSettings) -> ClusterSettings,
-            ChangeSetting(SettingChange) -> (),
-            SetQuota(SetQuota) -> (),
-            RaiseLevel(RaiseLevel) -> (),
-            NoteRecovery(RecoveryPlan) -> (),
-            ListIdentities(ListIdentities) -> Vec<IssuedIdentity>,
-            IssueIdentity(IssueIdentity) -> ClientIdentity,
-            RenewIdentity(RenewIdentity) -> ClientIdentity,
-            RevokeIdentity(RevokeIdentity) -> (),
-            GetRateAllowance(GetRateAllowance) -> RateLimits,
-            ListCertificates(ListCertificates) -> CertificateList,
-            ChangeCertificates(CertificateChange) -> (),
-            IssueSignInCode(IssueSignInCode) -> TokenRecord,
-            SignIn(CodeExchange) -> TokenRecord,
-            SignOut(SignOut) -> (),
-            VerifyToken(VerifyToken) -> TokenRecord,
-            IssueMetricsToken(IssueMetricsToken) -> TokenRecord,
-            RevokeMetricsToken(RevokeMetricsToken) -> (),
-            ListMetricsTokens(ListMetricsTokens) -> Vec<TokenRecord>,
-            ReportScheduledJob(ReportScheduledJob) -> (),
-            ListScheduledJobs(ListScheduledJobs) -> Vec<ScheduledJobStatus>,
-            GetLoadSources(GetLoadSources) -> Option<LoadSources>,
-            ReportTroubles(ReportTroubles) -> (),
-            SetUsePolicy(SetUsePolicy) -> (),
-            ListTrackedTrees(ListTrackedTrees) -> Vec<TrackedTree>,
+            GetMap(GetMap),
+            GetMapPart(MapPart),
+            GetLastKnown(GetLastKnown),
+            GetHealth(GetHealth),
+            GetDataStatus(GetDataStatus),
+            ListWork(ListWork),
+            GetUpgradeStatus(GetUpgradeStatus),
+            ListLostProcesses(ListLostProcesses),
+            ReportProgram(ReportProgram),
+            RegisterNode(RegisterNode),
+            DescribeNode(DescribeNode),
+            ReportMetricsAddress(ReportMetricsAddress),
+            Heartbeat(Heartbeat),
+            ClaimLocation(LocationClaim),
+            ClaimName(ClaimName),
+            ConfirmName(ConfirmName),
+            NameSuccessor(NameSuccessor),
+            RetireNode(RetireNode),
+            ReportMembers(ReportMembers),
+            ReportReplicas(ReportReplicas),
+            GetStorePosition(GetStorePosition),
+            ReportSpace(ReportSpace),
+            ReportSchemes(ReportSchemes),
+            ReplaceSchemes(ReplaceSchemes),
+            ReportWork(ReportWork),
+            NoteData(DataEvent),
+            GetClock(GetClock),
+            ReportClock(ReportClock),
+            GetKeys(GetKeys),
+            SetDiskState(SetDiskState),
+            ListDisks(ListDisks),
+            ListReviews(ListReviews),
+            NoteReview(ReviewProgress),
+            ReportDamage(ReportDamage),
+            ListDamageReporters(ListDamageReporters),
+            GetSettings(GetSettings),
+            ChangeSetting(SettingChange),
+            SetQuota(SetQuota),
+            RaiseLevel(RaiseLevel),
+            NoteRecovery(RecoveryPlan),
+            ListIdentities(ListIdentities),
+            IssueIdentity(IssueIdentity),
+            RenewIdentity(RenewIdentity),
+            RevokeIdentity(RevokeIdentity),
+            GetRateAllowance(GetRateAllowance),
+            ListCertificates(ListCertificates),
+            ChangeCertificates(CertificateChange),
+            IssueSignInCode(IssueSignInCode),
+            SignIn(CodeExchange),
+            SignOut(SignOut),
+            VerifyToken(VerifyToken),
+            IssueMetricsToken(IssueMetricsToken),
+            RevokeMetricsToken(RevokeMetricsToken),
+            ListMetricsTokens(ListMetricsTokens),
+            ReportScheduledJob(ReportScheduledJob),
+            ListScheduledJobs(ListScheduledJobs),
+            GetLoadSources(GetLoadSources),
+            ReportTroubles(ReportTroubles),
+            SetUsePolicy(SetUsePolicy),
+            ListTrackedTrees(ListTrackedTrees),
         }
     };
 }
@@ -130,13 +130,17 @@ macro_rules! registry_requests {
 macro_rules! define_requests {
     ($($list:tt)*) => {
         request_enum! {
-            RegistryRequest: TypedRequest -> RegistryReply;
-            $($list)*
+            /// Any request to the registry.
+            RegistryRequest: $($list)*
         }
     };
 }
 
 registry_requests!(define_requests);
+
+impl TypedRequest for RegistryRequest {
+    type Reply = RegistryReply;
+}
 
 macro_rules! define_replies {
     ($($kind:ident($value:ty),)*) => {

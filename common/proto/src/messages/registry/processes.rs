@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::DiskLatencies;
 use super::disks::{DiskFigures, DiskRegistration};
+use super::{DiskLatencies, TypedRequest};
 use crate::activity::{ActivityReport, ProcessDescription};
-use crate::upgrade::ProgramVersion;
+use crate::upgrade::{Admission, ProgramVersion};
 use crate::{Checksum, Epoch, GroupId, NodeId, Time};
 
 /// Reports the version of a process before it registers. The reply says whether it may run.
@@ -14,6 +14,10 @@ pub struct ReportProgram {
     pub node: NodeId,
     /// Its version and feature levels.
     pub program: ProgramVersion,
+}
+
+impl TypedRequest for ReportProgram {
+    type Reply = Admission;
 }
 
 /// Registers a process that has started or changed its address.
@@ -27,6 +31,10 @@ pub struct RegisterNode {
     pub disks: Vec<DiskRegistration>,
 }
 
+impl TypedRequest for RegisterNode {
+    type Reply = ();
+}
+
 /// Reports where a process runs. Refused with `NotFound` until the process has registered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DescribeNode {
@@ -35,12 +43,20 @@ pub struct DescribeNode {
     pub description: ProcessDescription,
 }
 
+impl TypedRequest for DescribeNode {
+    type Reply = ();
+}
+
 /// Reports where a process serves its metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportMetricsAddress {
     pub node: NodeId,
     /// IP address and port; `None` if it serves no metrics.
     pub address: Option<String>,
+}
+
+impl TypedRequest for ReportMetricsAddress {
+    type Reply = ();
 }
 
 /// Reports that a process is alive, and what has changed (ADR 109). Refused with `NotFound` if the
@@ -60,6 +76,10 @@ pub struct Heartbeat {
     /// Only from a process of the registry: its wall clock, and the checksum of its authority and
     /// revocations. If they differ from the leader's own, the leader asks the replicas.
     pub clock_and_trust: Option<(Time, Checksum)>,
+}
+
+impl TypedRequest for Heartbeat {
+    type Reply = Option<HeartbeatAck>;
 }
 
 impl From<ProcessReport> for Heartbeat {
@@ -114,10 +134,18 @@ pub struct ClaimName {
     pub incarnation: u64,
 }
 
+impl TypedRequest for ClaimName {
+    type Reply = ();
+}
+
 /// Repeats a claim that a registry accepted earlier. Refused with `NotFound` if this registry does
 /// not know the process: it is a different registry, or it has lost its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfirmName(pub ClaimName);
+
+impl TypedRequest for ConfirmName {
+    type Reply = ();
+}
 
 /// Requests a new name for a metadata process whose data directory is lost or damaged. The old name
 /// is never used again. Idempotent. Refused with `NotFound` if the old name was never claimed, and
@@ -132,11 +160,19 @@ pub struct NameSuccessor {
     pub incarnation: u64,
 }
 
+impl TypedRequest for NameSuccessor {
+    type Reply = Succession;
+}
+
 /// Removes a process from the map, and blocks its name permanently. Idempotent. Refused with
 /// `NotEmpty` while the process is a voter of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetireNode {
     pub node: NodeId,
+}
+
+impl TypedRequest for RetireNode {
+    type Reply = ();
 }
 
 /// The reply to [`NameSuccessor`].

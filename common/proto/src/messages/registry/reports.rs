@@ -2,11 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::TypedRequest;
 use crate::clock::{ClockSample, ClockSkew};
 use crate::meta::GroupMembers;
 use crate::redundancy::{ExtentForm, PlacementRule, Topology};
-use crate::replicas::ReplicaReport;
-use crate::work::{WorkKind, WorkProgress};
+use crate::replicas::{ReplicaReport, StorePosition};
+use crate::work::{WorkKind, WorkProgress, WorkStatus};
 use crate::{NodeId, Scheme, StorageClass};
 
 /// Reports the committed voters of groups. The registry keeps the newer membership of each group,
@@ -17,6 +18,10 @@ pub struct ReportMembers {
     pub groups: Vec<GroupMembers>,
 }
 
+impl TypedRequest for ReportMembers {
+    type Reply = Vec<GroupMembers>;
+}
+
 /// Reports the condition of the replicas of a process. It replaces the last report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportReplicas {
@@ -25,10 +30,18 @@ pub struct ReportReplicas {
     pub report: ReplicaReport,
 }
 
+impl TypedRequest for ReportReplicas {
+    type Reply = ();
+}
+
 /// Returns the last position that a process has reported for its log store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetStorePosition {
     pub node: NodeId,
+}
+
+impl TypedRequest for GetStorePosition {
+    type Reply = Option<StorePosition>;
 }
 
 /// Reports the free space on the metadata disk of a process.
@@ -39,6 +52,10 @@ pub struct ReportSpace {
     pub report: SpaceReport,
 }
 
+impl TypedRequest for ReportSpace {
+    type Reply = ();
+}
+
 /// Reports the erasure schemes that the shards of a process have used recently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportSchemes {
@@ -47,10 +64,18 @@ pub struct ReportSchemes {
     pub in_use: Vec<SchemeInUse>,
 }
 
+impl TypedRequest for ReportSchemes {
+    type Reply = ();
+}
+
 /// Reports the schemes of the root directory's new extent policy, which replace all others. A shard
 /// reports the schemes of other policies again with their next write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplaceSchemes(pub ReportSchemes);
+
+impl TypedRequest for ReplaceSchemes {
+    type Reply = ();
+}
 
 /// Reports a collector's progress, which the leader keeps in memory. Returns the state of all work.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,9 +85,17 @@ pub struct ReportWork {
     pub progress: Vec<(WorkKind, WorkProgress)>,
 }
 
+impl TypedRequest for ReportWork {
+    type Reply = Vec<WorkStatus>;
+}
+
 /// Reads the wall clock of the replica that receives the request. It needs no leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetClock;
+
+impl TypedRequest for GetClock {
+    type Reply = ClockReading;
+}
 
 /// Like [`GetClock`], and reports the sender's own clock skew.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +103,10 @@ pub struct ReportClock {
     pub node: NodeId,
     /// `None` if its clock is correct.
     pub skew: Option<ClockSkew>,
+}
+
+impl TypedRequest for ReportClock {
+    type Reply = ClockReading;
 }
 
 /// What one replica of the registry knows about clocks.

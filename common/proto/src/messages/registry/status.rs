@@ -2,7 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::TypedRequest;
 use crate::Epoch;
+use crate::damage::DataStatus;
+use crate::recovery::{LastKnown, LostProcess};
+use crate::upgrade::UpgradeStatus;
+use crate::work::WorkStatus;
 
 /// Fetches the cluster map from any replica. Linearizable. The reply is `Unchanged`, `MapChanges`,
 /// or the first page as `Map` if the caller has no map or a very old one.
@@ -17,28 +22,56 @@ pub struct GetMap {
     pub is_poll: bool,
 }
 
+impl TypedRequest for GetMap {
+    type Reply = super::RegistryReply;
+}
+
 /// Returns what the receiving replica has applied. It needs no leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetLastKnown;
 
+impl TypedRequest for GetLastKnown {
+    type Reply = LastKnown;
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetHealth;
+
+impl TypedRequest for GetHealth {
+    type Reply = HealthReport;
+}
 
 /// Returns the numbers of damaged files, and the time of the last scrub.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetDataStatus;
 
+impl TypedRequest for GetDataStatus {
+    type Reply = DataStatus;
+}
+
 /// Returns the state of each kind of background work.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListWork;
+
+impl TypedRequest for ListWork {
+    type Reply = Vec<WorkStatus>;
+}
 
 /// Returns the feature level of the cluster, and the versions of all processes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetUpgradeStatus;
 
+impl TypedRequest for GetUpgradeStatus {
+    type Reply = UpgradeStatus;
+}
+
 /// Returns the processes that a recovery has left out and that are not replaced yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListLostProcesses;
+
+impl TypedRequest for ListLostProcesses {
+    type Reply = Vec<LostProcess>;
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -2,8 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{OldVersion, VersionKey, VersionKind};
-use crate::{BlockId, InodeId, MacTag, ReferenceId, Time};
+use super::{
+    Alteration, ChangeFootprint, ChangeRequest, JobProgress, OldVersion, VersionKey, VersionKind,
+};
+use crate::{BlockId, Feature, InodeId, MacTag, ReferenceId, Time};
 
 /// Old versions of a directory in the order of their removal. Under any policy, those in one queue
 /// reach their age in this order (ADR 132).
@@ -35,6 +37,18 @@ pub struct QueueVersions {
     pub dir: InodeId,
 }
 
+impl ChangeRequest for QueueVersions {
+    type Reply = JobProgress;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+
+    fn feature(&self) -> Option<&'static Feature> {
+        Some(&crate::COLLECTION_QUEUES)
+    }
+}
+
 /// Marks an owned version as being collected, so that undelete refuses it. The collector removes a
 /// marked old version under any policy, so this is also how an operator purges one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +57,14 @@ pub struct BeginCollect {
     pub key: VersionKey,
     /// The inode that the old version must refer to.
     pub inode: InodeId,
+}
+
+impl ChangeRequest for BeginCollect {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Removes an old version. An owned file of this shard becomes an expired transient file; for an
@@ -55,11 +77,27 @@ pub struct CollectVersion {
     pub inode: InodeId,
 }
 
+impl ChangeRequest for CollectVersion {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}
+
 /// Expires a file or symlink because its old version on another shard is being collected. Succeeds
 /// without effect if it no longer exists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbortForeign {
     pub inode: InodeId,
+}
+
+impl ChangeRequest for AbortForeign {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Ends a reference of another shard, whose old version is being collected. The file expires with
@@ -71,11 +109,27 @@ pub struct DropReference {
     pub reference: ReferenceId,
 }
 
+impl ChangeRequest for DropReference {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}
+
 /// Removes a detached directory without dentries and old versions. Succeeds without effect if it no
 /// longer exists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveDirectory {
     pub dir: InodeId,
+}
+
+impl ChangeRequest for RemoveDirectory {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::alters(Alteration::Directory(self.dir))
+    }
 }
 
 /// Moves blocks of an expired transient file to the garbage, a bounded number per request, then
@@ -85,12 +139,28 @@ pub struct DestroyTransient {
     pub file: InodeId,
 }
 
+impl ChangeRequest for DestroyTransient {
+    type Reply = JobProgress;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}
+
 /// Reports blocks as erased.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GarbageErased {
     pub erased: Vec<ErasedBlock>,
     /// The last forward that the collector has stored on disks. The shard drops all up to it.
     pub forwarded: Option<BlockId>,
+}
+
+impl ChangeRequest for GarbageErased {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,3 +174,11 @@ pub struct ErasedBlock {
 /// continues from the last logged time. → `Done`
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdvanceTime;
+
+impl ChangeRequest for AdvanceTime {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}

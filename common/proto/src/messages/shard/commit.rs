@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{DraftEnding, LastContent};
+use super::{ChangeFootprint, ChangeRequest, DraftEnding, LastContent};
 use crate::cdc::EntryName;
 use crate::{Attributes, ContentStamp, Cookie, FileTime, InodeId, QuotaRule};
 
@@ -28,6 +28,17 @@ pub struct CommitContent {
     pub mtime: Option<FileTime>,
     /// How quotas judge the change.
     pub quota: QuotaRule,
+}
+
+impl ChangeRequest for CommitContent {
+    type Reply = CommittedFile;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        match self.draft {
+            Some(_) => ChangeFootprint::names_file(self.file),
+            None => ChangeFootprint::edits_file(self.file),
+        }
+    }
 }
 
 /// The right to change a draft.

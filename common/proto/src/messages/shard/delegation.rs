@@ -8,8 +8,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    MakeSubdirectory, NewContent, NewTransient, Publish, PublishTarget, RemoveSubdirectory,
-    RenameDentry, Replace, SetAttributes, ShardChange, UnlinkFile,
+    ChangeFootprint, ChangeRequest, MakeSubdirectory, NewContent, NewTransient, Publish,
+    PublishTarget, RemoveSubdirectory, RenameDentry, Replace, SetAttributes, ShardChange,
+    UnlinkFile,
 };
 use crate::cdc::EntryName;
 use crate::{AttributeChange, FileTime, InodeId, Name, NewAttributes};
@@ -23,6 +24,14 @@ pub struct DelegateDirectories {
     /// At most [`DELEGATION_DIRECTORIES_MAX`](crate::DELEGATION_DIRECTORIES_MAX) of this shard. The
     /// leader recalls another delegation only for the first one.
     pub directories: Vec<InodeId>,
+}
+
+impl ChangeRequest for DelegateDirectories {
+    type Reply = Vec<DelegatedDirectory>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::claims(self.directories.iter().copied())
+    }
 }
 
 /// A directory that is delegated, and what lookups do not show about it.
@@ -48,6 +57,15 @@ pub struct DelegationBatch {
     /// Directories of the holder. The shard skips those that are not made yet, or removed.
     pub directories: Vec<InodeId>,
     pub stage: DelegationStage,
+}
+
+impl ChangeRequest for DelegationBatch {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        let changed = self.changes.iter().flat_map(|change| change.directories());
+        ChangeFootprint::claims(changed.chain(self.directories.iter().copied()))
+    }
 }
 
 /// What a batch does to delegations.

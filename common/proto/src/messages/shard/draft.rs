@@ -6,9 +6,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::NewContent;
+use super::{Alteration, ChangeFootprint, ChangeInput, ChangeRequest, CommittedFile, NewContent};
 use crate::cdc::EntryName;
-use crate::{Cookie, FileTime, InodeId, NewAttributes, QuotaRule};
+use crate::{Attributes, Cookie, FileTime, InodeId, NewAttributes, QuotaRule};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DraftEnding {
@@ -56,6 +56,22 @@ pub struct SaveDraft {
     pub quota: QuotaRule,
 }
 
+impl ChangeRequest for SaveDraft {
+    type Reply = Attributes;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        // A new draft waits for older ones, which could otherwise become visible after it.
+        let EntryName { dir, name } = &self.terms.place;
+        match self.terms.replaces {
+            Some(file) => ChangeFootprint::edits_file(file),
+            None => ChangeFootprint {
+                input: ChangeInput::Entry(*dir, name),
+                ..ChangeFootprint::alters(Alteration::Attributes(*dir))
+            },
+        }
+    }
+}
+
 /// Extends the deadline of a draft, and sets its terms. The shard accepts this also after the
 /// deadline. Refused with `NotTransient` or `NotFound` if the draft has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +81,21 @@ pub struct RenewDraft {
     pub cookie: Cookie,
     /// Its owner and destination.
     pub terms: DraftTerms,
+}
+
+impl ChangeRequest for RenewDraft {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        // An owner never waits to renew a draft.
+        match self.terms.replaces {
+            Some(file) => ChangeFootprint {
+                input: ChangeInput::Nothing,
+                ..ChangeFootprint::edits_file(file)
+            },
+            None => ChangeFootprint::claims([self.terms.place.dir]),
+        }
+    }
 }
 
 /// Shows a draft or sets it aside. Quotas and full disks do not refuse this.
@@ -84,6 +115,18 @@ pub struct EndDraft {
     /// True if the owner has got no recall since it saved the draft. No client has then missed a
     /// new file, so its directory keeps the times that it got from `SaveDraft`.
     pub is_unrecalled: bool,
+}
+
+impl ChangeRequest for EndDraft {
+    type Reply = CommittedFile;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        // An owner never waits to end a draft.
+        match &self.new_name {
+            Some(entry) => ChangeFootprint::alters(Alteration::PublishedDraft(entry, self.file)),
+            None => ChangeFootprint::NONE,
+        }
+    }
 }
 
 /// Answers a recall and waits for the next one. So servers never have to call clients. The leader

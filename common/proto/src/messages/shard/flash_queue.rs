@@ -6,7 +6,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AgePolicy, Attributes, FileTime, InodeId, InodeKind, Time};
+use super::{ChangeFootprint, ChangeRequest, JobProgress};
+use crate::{AgePolicy, Attributes, Feature, FileTime, InodeId, InodeKind, Time};
 
 /// Most directories, and most files, in one [`SettleFlashQueues`].
 pub const SETTLED_ROWS_MAX: usize = 1024;
@@ -51,6 +52,18 @@ pub enum QueueSelection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FillFlashQueues;
 
+impl ChangeRequest for FillFlashQueues {
+    type Reply = JobProgress;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+
+    fn feature(&self) -> Option<&'static Feature> {
+        Some(&crate::COLLECTION_QUEUES)
+    }
+}
+
 /// Tells the shard what the collector has dealt with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettleFlashQueues {
@@ -61,4 +74,16 @@ pub struct SettleFlashQueues {
     pub queues: Vec<InodeId>,
     /// These files have no block on flash, and leave the queue of their directory.
     pub files: Vec<(InodeId, QueuedFile)>,
+}
+
+impl ChangeRequest for SettleFlashQueues {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+
+    fn feature(&self) -> Option<&'static Feature> {
+        Some(&crate::COLLECTION_QUEUES)
+    }
 }

@@ -1,11 +1,13 @@
 //! What each change reads and alters, as far as clients can observe it.
 //!
-//! Leases, drafts, rights, quotas, retention locks and the audit log each need a rule for every
+//! Each request states its [`ChangeFootprint`] beside its struct. Leases, drafts, delegations and
+//! the caches of clients follow from that.
+//!
+//! Rights, quotas, retention locks and the audit log each need a rule of their own for every
 //! change. Most changes concern none of them, and the patterns here list those once. A new change
 //! does not compile until it joins a pattern, or gets an arm in each of these matches.
 
-use super::{PublishTarget, ShardChange as C};
-use crate::fsck::ShardFix;
+use crate::cdc::EntryName;
 use crate::{InodeId, Name};
 
 /// The pattern of the changes that alter only transient files, which other clients cannot see.
@@ -157,119 +159,126 @@ pub enum ChangeInput<'a> {
     File(InodeId),
 }
 
+/// How a change may alter directories.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Alteration<'a> {
+    Nothing,
+    /// The attributes or policies of a directory, but none of its names.
+    Attributes(InodeId),
+    /// The snapshots of a directory, but not the directory itself.
+    Catalog(InodeId),
+    /// One name of a directory.
+    Entry(InodeId, &'a Name),
+    /// A name that this draft gets.
+    PublishedDraft(&'a EntryName, InodeId),
+    /// The first name becomes free, and the second one gets its inode.
+    Rename([(InodeId, &'a Name); 2]),
+    /// A name that is removed together with this directory.
+    RemovedDirectory(&'a EntryName, InodeId),
+    /// Directories in which the sender makes changes that its own cache has already.
+    Claim(Touched),
+    /// Anything in one directory, also its place in the tree.
+    Directory(InodeId),
+    /// Any directory of the shard.
+    Anything,
+}
+
 /// What a change reads and alters, judged by the request alone. It may name more than necessary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeFootprint<'a> {
-    /// The directories that it may alter.
-    pub touched: Touched,
+    pub alteration: Alteration<'a>,
     /// The file or symlink that it may alter although the name stays. A draft alters the file that
     /// it replaces from the moment it is saved.
     pub file: Option<InodeId>,
+    /// The file that it names by number alone. A restricted client sends the
+    /// [place](super::FilePlace) of this file along, so that the shard can check its rights.
+    pub subject: Option<InodeId>,
     pub input: ChangeInput<'a>,
 }
 
-impl C {
-    /// Returns what this change reads and alters.
-    pub fn footprint(&self) -> ChangeFootprint<'_> {
-        use ChangeInput::{Entries, Entry, File, Listing, Nothing};
-        use Touched::One;
-        let nothing = (Touched::None, None, Nothing);
-        let alters_dir = |dir| (One(dir), None, Nothing);
-        let alters_file = |file| (Touched::None, Some(file), Nothing);
-        let edits_name = |dir, name| (One(dir), None, Entry(dir, name));
-        let edits_file = |file| (Touched::None, Some(file), File(file));
-        let edits_inode = |inode: InodeId| match inode.is_directory() {
-            true => alters_dir(inode),
-            false => edits_file(inode),
-        };
-        let (touched, file, input) = match self {
-            C::Publish(c) => match &c.target {
-                PublishTarget::Name { dir, name, .. }
-                | PublishTarget::Version { dir, name, .. } => edits_name(*dir, name),
-            },
-            C::CreateFile(c) => edits_name(c.dir, &c.name),
-            C::Symlink(c) => edits_name(c.dir, &c.name),
-            C::Unlink(c) | C::ExpireFile(super::ExpireFile(c)) => edits_name(c.dir, &c.name),
-            C::MarkDeleted(c) => edits_name(c.dir, &c.name),
-            C::DiscardVersion(c) => edits_name(c.dir, &c.name),
-            C::LockDentry(c) => edits_name(c.dir, &c.name),
-            C::AttachDirectory(c) => edits_name(c.parent, &c.name),
-            C::Rename(c) => (
-                One(c.dir),
-                None,
-                Entries([(c.dir, &c.source), (c.dir, &c.target)]),
-            ),
-            C::HardLink(c) => (
-                One(c.dir),
-                Some(c.file),
-                Entries([(c.dir, &c.source), (c.dir, &c.name)]),
-            ),
-            C::Undelete(c) => (One(c.dir), Some(c.inode), Entry(c.dir, &c.name)),
-            C::ReserveName(c) => (Touched::None, None, Entry(c.dir, &c.name)),
-            C::DetachDirectory(c) => (One(c.dir), None, Listing(c.dir)),
-            C::SetAttributes(c) => edits_inode(c.inode),
-            C::SetXattr(c) => edits_inode(c.inode),
-            C::RemoveXattr(c) => edits_inode(c.inode),
-            C::Commit(c) if c.draft.is_some() => nothing,
-            C::Commit(c) => edits_file(c.file),
-            C::SetLocks(c) if c.locks.is_empty() => nothing,
-            C::SetLocks(c) => (Touched::None, None, File(c.file)),
-            // A new draft waits for older ones, which could otherwise become visible after it.
-            C::SaveDraft(c) => match c.terms.replaces {
-                Some(file) => edits_file(file),
-                None => edits_name(c.terms.place.dir, &c.terms.place.name),
-            },
-            // An owner never waits to renew or end a draft.
-            C::RenewDraft(c) => match c.terms.replaces {
-                Some(file) => alters_file(file),
-                None => alters_dir(c.terms.place.dir),
-            },
-            C::EndDraft(c) => c.new_name.as_ref().map_or(nothing, |at| alters_dir(at.dir)),
-            C::SetPolicy(c) => alters_dir(c.dir),
-            C::ClearPolicy(c) => alters_dir(c.dir),
-            C::Delegate(c) => (c.directories.iter().copied().collect(), None, Nothing),
-            C::Delegation(c) => {
-                let changed = c.changes.iter().flat_map(|change| change.directories());
-                (
-                    changed.chain(c.directories.iter().copied()).collect(),
-                    None,
-                    Nothing,
-                )
+impl<'a> ChangeFootprint<'a> {
+    /// The footprint of a change that other clients cannot observe.
+    pub const NONE: Self = Self::alters(Alteration::Nothing);
+
+    /// It alters directories, and waits for no draft.
+    pub const fn alters(alteration: Alteration<'a>) -> Self {
+        Self {
+            alteration,
+            file: None,
+            subject: None,
+            input: ChangeInput::Nothing,
+        }
+    }
+
+    /// It alters a file, and waits for no draft.
+    pub fn alters_file(file: InodeId) -> Self {
+        Self {
+            file: Some(file),
+            ..Self::NONE
+        }
+    }
+
+    /// It needs a right to a file, but alters nothing that other clients can observe.
+    pub fn names_file(file: InodeId) -> Self {
+        Self {
+            subject: Some(file),
+            ..Self::NONE
+        }
+    }
+
+    /// See [`Alteration::Claim`].
+    pub fn claims(dirs: impl IntoIterator<Item = InodeId>) -> Self {
+        Self::alters(Alteration::Claim(dirs.into_iter().collect()))
+    }
+
+    /// It reads and alters one name.
+    pub fn edits_name(dir: InodeId, name: &'a Name) -> Self {
+        Self {
+            input: ChangeInput::Entry(dir, name),
+            ..Self::alters(Alteration::Entry(dir, name))
+        }
+    }
+
+    /// It reads two names, and moves the inode of the first to the second.
+    pub fn renames(source: (InodeId, &'a Name), target: (InodeId, &'a Name)) -> Self {
+        Self {
+            input: ChangeInput::Entries([source, target]),
+            ..Self::alters(Alteration::Rename([source, target]))
+        }
+    }
+
+    /// It reads and alters a file or symlink.
+    pub fn edits_file(file: InodeId) -> Self {
+        Self {
+            file: Some(file),
+            input: ChangeInput::File(file),
+            ..Self::names_file(file)
+        }
+    }
+
+    /// It alters the attributes of any kind of inode.
+    pub fn edits_inode(inode: InodeId) -> Self {
+        match inode.is_directory() {
+            true => Self::alters(Alteration::Attributes(inode)),
+            false => Self::edits_file(inode),
+        }
+    }
+
+    /// The directories whose entries or attributes it may alter.
+    pub fn touched(&self) -> Touched {
+        match self.alteration {
+            Alteration::Nothing | Alteration::Catalog(_) => Touched::None,
+            Alteration::Attributes(dir)
+            | Alteration::Entry(dir, _)
+            | Alteration::Directory(dir) => Touched::One(dir),
+            Alteration::PublishedDraft(entry, _) => Touched::One(entry.dir),
+            Alteration::Rename([(source, _), (target, _)]) if source == target => {
+                Touched::One(source)
             }
-            C::MakeSubdirectory(c) => edits_name(c.entry.dir, &c.entry.name),
-            C::RemoveSubdirectory(c) => (
-                Touched::from_iter([c.entry.dir, c.dir]),
-                None,
-                Listing(c.dir),
-            ),
-            C::MoveFile(c) => (
-                Touched::from_iter([c.source.dir, c.target.dir]),
-                None,
-                Entries([&c.source, &c.target].map(|it| (it.dir, &it.name))),
-            ),
-            C::CreateDirectory(c) => alters_dir(c.dir),
-            C::AbandonDirectory(c) => alters_dir(c.dir),
-            C::SettleDirectory(c) => alters_dir(c.dir),
-            C::ReviveDirectory(c) => alters_dir(c.dir),
-            C::RemoveDirectory(c) => alters_dir(c.dir),
-            C::LockVersion(c) => alters_dir(c.dir),
-            C::ReleaseDentry(c) => alters_dir(c.dir),
-            C::RestoreDentry(c) => alters_dir(c.dir),
-            C::AddReference(c) => alters_file(c.file),
-            C::ConvertExtent(c) => alters_file(c.file),
-            C::RelinkExtent(c) => alters_file(c.file),
-            C::Fix(fix) => match fix {
-                ShardFix::File { file } | ShardFix::Owners { file, .. } => alters_file(*file),
-                ShardFix::DiskIndex { .. } | ShardFix::DeadlineIndex { .. } => nothing,
-                _other => (Touched::Any, None, Nothing),
-            },
-            C::BeginCollect(_) | C::CollectVersion(_) => nothing,
-            transient_write!() | housekeeping!() | snapshot_change!() => nothing,
-        };
-        ChangeFootprint {
-            touched,
-            file: file.filter(|inode| !inode.is_directory()),
-            input,
+            Alteration::Rename([(source, _), (target, _)]) => Touched::from_iter([source, target]),
+            Alteration::RemovedDirectory(entry, dir) => Touched::from_iter([entry.dir, dir]),
+            Alteration::Claim(ref dirs) => dirs.clone(),
+            Alteration::Anything => Touched::Any,
         }
     }
 }

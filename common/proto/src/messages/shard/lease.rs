@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::{ChangeFootprint, ChangeRequest};
 use crate::{Attributes, Extent, InodeId, Name, NameHash, Time};
 
 /// Requests or extends a lease of a directory.
@@ -31,6 +32,14 @@ pub struct LeaseRequest {
 pub struct AllowLongLeases {
     /// The directory, on this shard.
     pub dir: InodeId,
+}
+
+impl ChangeRequest for AllowLongLeases {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// What a lease includes about the files of its directory.

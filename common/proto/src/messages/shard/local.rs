@@ -4,9 +4,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{NewTransient, Replace, ShardChange};
+use super::{
+    Alteration, ChangeFootprint, ChangeInput, ChangeRequest, NewDentry, NewTransient, Replace,
+    ShardChange,
+};
 use crate::cdc::{CdcOperation, EntryName, RemovalCondition};
-use crate::{InodeId, NewAttributes};
+use crate::{InodeId, NewAttributes, Time};
 
 /// Makes a directory on the shard of its parent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +22,14 @@ pub struct MakeSubdirectory {
     pub reserved: Option<NewTransient>,
 }
 
+impl ChangeRequest for MakeSubdirectory {
+    type Reply = NewDentry;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::edits_name(self.entry.dir, &self.entry.name)
+    }
+}
+
 /// Removes an empty directory that its shard has made, and that has never had another parent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveSubdirectory {
@@ -29,6 +40,17 @@ pub struct RemoveSubdirectory {
     pub condition: Option<RemovalCondition>,
 }
 
+impl ChangeRequest for RemoveSubdirectory {
+    type Reply = Time;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint {
+            input: ChangeInput::Listing(self.dir),
+            ..ChangeFootprint::alters(Alteration::RemovedDirectory(&self.entry, self.dir))
+        }
+    }
+}
+
 /// Moves a file or symlink with one name into another directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveFile {
@@ -36,6 +58,15 @@ pub struct MoveFile {
     pub target: EntryName,
     /// What to do if the new name is taken. An exchange needs the coordinator.
     pub replace: Replace,
+}
+
+impl ChangeRequest for MoveFile {
+    type Reply = Option<NewDentry>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        let [source, target] = [&self.source, &self.target].map(|it| (it.dir, &it.name));
+        ChangeFootprint::renames(source, target)
+    }
 }
 
 impl ShardChange {

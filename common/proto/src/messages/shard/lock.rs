@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::InodeId;
+use super::{ChangeFootprint, ChangeInput, ChangeRequest};
+use crate::{Feature, InodeId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum LockKind {
@@ -91,6 +92,25 @@ pub struct SetLocks {
     pub continues: bool,
     /// At most [`LOCK_RANGES_MAX`](crate::LOCK_RANGES_MAX); none to unlock.
     pub locks: Vec<LockRange>,
+}
+
+impl ChangeRequest for SetLocks {
+    type Reply = Option<LockRange>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        let input = match self.locks.is_empty() {
+            true => ChangeInput::Nothing,
+            false => ChangeInput::File(self.file),
+        };
+        ChangeFootprint {
+            input,
+            ..ChangeFootprint::names_file(self.file)
+        }
+    }
+
+    fn feature(&self) -> Option<&'static Feature> {
+        self.is_recallable().then_some(&crate::RECALLED_LOCKS)
+    }
 }
 
 impl SetLocks {

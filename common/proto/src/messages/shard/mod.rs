@@ -50,7 +50,7 @@ pub use flash_queue::{
     FillFlashQueues, FlashQueuePage, QueueSelection, QueuedFile, SETTLED_ROWS_MAX,
     SettleFlashQueues,
 };
-pub use footprint::{ChangeFootprint, ChangeInput, Touched};
+pub use footprint::{Alteration, ChangeFootprint, ChangeInput, Touched};
 pub use lease::{
     AllowLongLeases, HashRange, Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName,
     LeasedNames,
@@ -61,16 +61,17 @@ pub use names::{
     CreateSymlink, HardLink, RenameDentry, Replace, UndeleteFile, UnlinkFile, VersionKey,
 };
 pub use place::{FilePlace, HeldInode, InodeOwner};
-pub use query::{DirectoryCursor, ShardQuery};
+pub use query::*;
 pub use relink::{DiscardUnnamed, FoundContent, RelinkExtent};
 pub use repair::{
     AssignToHdd, BeginRepair, ContentPart, ConvertExtent, FileOwners, FileStage, FinishRepair,
     MarkBlocks, RepairTarget,
 };
 pub use reply::{
-    ChangeCounts, Dentry, DirectoryInfo, GarbageBlock, JobProgress, ListEntry, LockedDentry,
-    NewDentry, NewTransient, OldVersion, PlacedBlock, ShardReply, SharedExtents, StartedFile,
-    TransientInfo, Usage,
+    ChangeCounts, Dentry, DirectoryInfo, ExtentPage, GarbageBlock, GarbagePage, InodePage,
+    JobProgress, ListEntry, ListingPage, LockedDentry, NewDentry, NewTransient, OldVersion,
+    PlacedBlock, ShardReply, SharedExtents, StartedFile, SymlinkTarget, TransientInfo,
+    TransientPage, Usage, VersionPage, WalkedPath, XattrValue,
 };
 pub use snapshot::{
     BeginSnapshot, CaptureQuery, CaptureReply, CapturedInode, ComparedNames, DirectoryDifferences,

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::{ChangeFootprint, ChangeInput, ChangeRequest, NewDentry};
 use crate::{InodeId, Name, NameHash, NewAttributes, Time};
 
 /// What to do if a name is taken.
@@ -38,6 +39,14 @@ pub struct CreateSymlink {
     pub attributes: NewAttributes,
 }
 
+impl ChangeRequest for CreateSymlink {
+    type Reply = NewDentry;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::edits_name(self.dir, &self.name)
+    }
+}
+
 /// Deletes a file or symlink: its dentry becomes an old version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnlinkFile {
@@ -45,6 +54,14 @@ pub struct UnlinkFile {
     pub name: Name,
     /// Refuse with `Changed` unless the name refers to this file.
     pub expected: Option<crate::ExpectedFile>,
+}
+
+impl ChangeRequest for UnlinkFile {
+    type Reply = Time;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::edits_name(self.dir, &self.name)
+    }
 }
 
 impl UnlinkFile {
@@ -73,6 +90,18 @@ pub struct HardLink {
     pub over: Option<InodeId>,
 }
 
+impl ChangeRequest for HardLink {
+    type Reply = NewDentry;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint {
+            file: Some(self.file),
+            input: ChangeInput::Entries([(self.dir, &self.source), (self.dir, &self.name)]),
+            ..ChangeFootprint::edits_name(self.dir, &self.name)
+        }
+    }
+}
+
 /// Renames within one directory. Two names of one file stay as they are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenameDentry {
@@ -81,6 +110,14 @@ pub struct RenameDentry {
     pub target: Name,
     /// What to do if it is taken. A directory in the way needs the CDC.
     pub replace: Replace,
+}
+
+impl ChangeRequest for RenameDentry {
+    type Reply = Option<NewDentry>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::renames((self.dir, &self.source), (self.dir, &self.target))
+    }
 }
 
 /// Brings an old version of a file or symlink back: it becomes a dentry again.
@@ -95,4 +132,15 @@ pub struct UndeleteFile {
     pub name: Name,
     /// What to do if the name is taken.
     pub replace: Replace,
+}
+
+impl ChangeRequest for UndeleteFile {
+    type Reply = NewDentry;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint {
+            file: Some(self.inode),
+            ..ChangeFootprint::edits_name(self.dir, &self.name)
+        }
+    }
 }

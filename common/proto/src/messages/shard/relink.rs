@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::{ChangeFootprint, ChangeRequest};
 use crate::{BlockFacts, BlockId, Cookie, ExtentBlock, ExtentLayout, InodeId, StorageClass};
 
 /// Points an extent of a published file or a draft to the blocks that hold its bytes now. No old
@@ -15,6 +16,14 @@ pub struct RelinkExtent {
     /// All blocks of the extent, as the sender saw them.
     pub seen: Vec<BlockId>,
     pub content: FoundContent,
+}
+
+impl ChangeRequest for RelinkExtent {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::alters_file(self.file)
+    }
 }
 
 /// Where the bytes of an extent are.
@@ -43,4 +52,12 @@ pub struct DiscardUnnamed {
     pub relinks: u64,
     /// At most `LIST_ENTRIES_MAX`.
     pub blocks: Vec<BlockFacts>,
+}
+
+impl ChangeRequest for DiscardUnnamed {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }

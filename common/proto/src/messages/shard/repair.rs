@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::{ChangeFootprint, ChangeRequest, StartedFile};
 use crate::cdc::EntryName;
 use crate::{BlockId, Cookie, DiskId, InodeId, MacTag};
 
@@ -27,6 +28,14 @@ pub struct BeginRepair {
     pub exclude: Vec<DiskId>,
 }
 
+impl ChangeRequest for BeginRepair {
+    type Reply = StartedFile;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}
+
 /// Swaps rebuilt blocks into their extent, and moves the old blocks to the garbage.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FinishRepair {
@@ -39,6 +48,14 @@ pub struct FinishRepair {
     pub proofs: Vec<Option<MacTag>>,
 }
 
+impl ChangeRequest for FinishRepair {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}
+
 /// Gives an extent of a published file the class HDD. Its blocks stay where they are until they are
 /// repaired. Refused with `NoSpace` unless hard disks could take all of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +63,14 @@ pub struct AssignToHdd {
     pub file: InodeId,
     /// First byte of the extent.
     pub offset: u64,
+}
+
+impl ChangeRequest for AssignToHdd {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Replaces the blocks of one extent of a published file with another encoding of the same bytes.
@@ -68,6 +93,14 @@ pub struct ConvertExtent {
     pub cookie: Cookie,
 }
 
+impl ChangeRequest for ConvertExtent {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::alters_file(self.file)
+    }
+}
+
 /// Servers only: records what a check of the blocks of one extent found. The file is published or a
 /// draft. The shard ignores blocks that the extent does not have any more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,6 +111,14 @@ pub struct MarkBlocks {
     /// Blocks that are corrupt or absent.
     pub damaged: Vec<BlockId>,
     pub intact: Vec<BlockId>,
+}
+
+impl ChangeRequest for MarkBlocks {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Where the names of a file are.

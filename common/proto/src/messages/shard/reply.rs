@@ -21,52 +21,15 @@ pub enum ShardReply {
     Done,
     Dentry(Dentry),
     Attributes(Attributes),
-    /// A page of a directory.
-    Listing {
-        /// In order.
-        entries: Vec<ListEntry>,
-        /// Whether there may be more.
-        more: bool,
-    },
-    Target(#[serde(with = "serde_bytes")] Vec<u8>),
-    Extents {
-        /// In order.
-        extents: Vec<Extent>,
-        more: bool,
-        content: ContentStamp,
-    },
+    Listing(ListingPage),
+    Target(SymlinkTarget),
+    Extents(ExtentPage),
     /// The parent, policies and state of a directory.
     Directory(DirectoryInfo),
-    Versions {
-        /// In order.
-        versions: Vec<OldVersion>,
-        /// Whether there may be more.
-        more: bool,
-    },
-    Transients {
-        /// In order.
-        transients: Vec<TransientInfo>,
-        /// Whether there may be more.
-        more: bool,
-        /// The shard's steady time, to compare the deadlines with.
-        now: Time,
-    },
-    Inodes {
-        /// In order.
-        inodes: Vec<InodeId>,
-        /// Whether there may be more.
-        more: bool,
-    },
-    /// Blocks to be erased.
-    Garbage {
-        /// In order.
-        blocks: Vec<GarbageBlock>,
-        /// Whether there may be more.
-        more: bool,
-        /// Forwards with their numbers, in order. The collector stores them on disks before it
-        /// erases a block. If not all of them fit into the reply, it has no blocks.
-        forwards: Vec<(crate::BlockId, crate::forward::ExtentForward)>,
-    },
+    Versions(VersionPage),
+    Transients(TransientPage),
+    Inodes(InodePage),
+    Garbage(GarbagePage),
     Usage(Usage),
     /// A transient file was started.
     Transient(NewTransient),
@@ -75,20 +38,12 @@ pub enum ShardReply {
     /// Part of a longer job was done.
     Progress(JobProgress),
     DentryLocked(LockedDentry),
-    /// The dentries of a walk.
-    Walked {
-        /// One for each name passed, in order, at least one.
-        dentries: Vec<Dentry>,
-        /// Why the walk ended before its last name, in a directory of this shard; a refusal of its
-        /// first name is that of the whole query.
-        refusal: Option<Refusal>,
-    },
+    Walked(WalkedPath),
     /// A transient file was started and its first blocks were allocated.
     Started(StartedFile),
     /// Empty transient files were started.
     Reserved(Vec<(InodeId, Cookie)>),
-    /// The value of an extended attribute.
-    Xattr(#[serde(with = "serde_bytes")] Vec<u8>),
+    Xattr(XattrValue),
     Xattrs(Vec<Xattr>),
     /// A part of the shard was checked.
     Fsck(FsckPage),
@@ -196,7 +151,108 @@ variants! {
     Usage(Usage)
     Watched(Vec<TreeReport>)
     Xattrs(Vec<Xattr>)
+    Listing(ListingPage)
+    Extents(ExtentPage)
+    Versions(VersionPage)
+    Transients(TransientPage)
+    Inodes(InodePage)
+    Garbage(GarbagePage)
+    Walked(WalkedPath)
+    Target(SymlinkTarget)
+    Xattr(XattrValue)
+    Forms(crate::redundancy::ExtentForms)
+    Leased(Option<Lease>)
+    ManyLeased(Vec<Option<Lease>>)
+    Recall(Option<Recall>)
+    Quiet(Vec<super::QuietShard>)
 }
+
+/// A page of a directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListingPage {
+    /// Ordered by hash, and then by name.
+    pub entries: Vec<ListEntry>,
+    /// Whether there may be more.
+    pub more: bool,
+}
+
+impl ListingPage {
+    /// Returns the position after this page, at which the next one begins.
+    pub fn cursor(&self) -> Option<super::DirectoryCursor> {
+        self.entries.last().map(|last| super::DirectoryCursor {
+            hash: last.hash,
+            name: Some(last.name.clone()),
+        })
+    }
+}
+
+/// A page of the extents of a file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExtentPage {
+    /// In order.
+    pub extents: Vec<Extent>,
+    pub more: bool,
+    pub content: ContentStamp,
+}
+
+/// A page of the old versions in a directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VersionPage {
+    /// Ordered by hash, name and time.
+    pub versions: Vec<OldVersion>,
+    /// Whether there may be more.
+    pub more: bool,
+}
+
+/// A page of the transient files of a shard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransientPage {
+    /// In order.
+    pub transients: Vec<TransientInfo>,
+    /// Whether there may be more.
+    pub more: bool,
+    /// The shard's steady time, to compare the deadlines with.
+    pub now: Time,
+}
+
+/// A page of inode numbers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InodePage {
+    /// In order.
+    pub inodes: Vec<InodeId>,
+    /// Whether there may be more.
+    pub more: bool,
+}
+
+/// Blocks to be erased.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GarbagePage {
+    /// In order.
+    pub blocks: Vec<GarbageBlock>,
+    /// Whether there may be more.
+    pub more: bool,
+    /// Forwards with their numbers, in order. The collector stores them on disks before it
+    /// erases a block. If not all of them fit into the reply, it has no blocks.
+    pub forwards: Vec<(crate::BlockId, crate::forward::ExtentForward)>,
+}
+
+/// The dentries of a walk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WalkedPath {
+    /// One for each name passed, in order, at least one.
+    pub dentries: Vec<Dentry>,
+    /// Why the walk ended before its last name, in a directory of this shard; a refusal of its
+    /// first name is that of the whole query.
+    pub refusal: Option<Refusal>,
+}
+
+/// The path to which a symlink points.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SymlinkTarget(#[serde(with = "serde_bytes")] pub Vec<u8>);
+
+/// The value of an extended attribute.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct XattrValue(#[serde(with = "serde_bytes")] pub Vec<u8>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewTransient {

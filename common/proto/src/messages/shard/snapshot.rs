@@ -4,13 +4,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::DirectoryCursor;
+use super::{Alteration, ChangeFootprint, ChangeRequest, DirectoryCursor, JobProgress};
 use crate::snapshot::{
-    DigestDetail, MerkleDigest, SnapshotId, SnapshotLineage, SnapshotOrigin, SnapshotRange,
-    SnapshotSchedule, ThinnedSchedule,
+    DigestDetail, MerkleDigest, SnapshotId, SnapshotInfo, SnapshotLineage, SnapshotOrigin,
+    SnapshotRange, SnapshotSchedule, ThinnedSchedule,
 };
 use crate::tree::TreeSums;
-use crate::{Attributes, FileTime, InodeId, Name, Time, Xattr};
+use crate::{Attributes, Feature, FileTime, InodeId, Name, Time, Xattr};
 
 /// Adds an unfinished snapshot to the catalog of a directory. An expired one gives way.
 ///
@@ -24,6 +24,14 @@ pub struct BeginSnapshot {
     pub origin: SnapshotOrigin,
     /// The original, if a mirror has received the snapshot.
     pub copy_of: Option<SnapshotLineage>,
+}
+
+impl ChangeRequest for BeginSnapshot {
+    type Reply = Box<SnapshotInfo>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 impl BeginSnapshot {
@@ -43,6 +51,17 @@ impl BeginSnapshot {
 pub struct UpdateSnapshot {
     pub snapshot: SnapshotId,
     pub update: SnapshotUpdate,
+}
+
+impl ChangeRequest for UpdateSnapshot {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        match self.alters_catalog() {
+            true => ChangeFootprint::alters(Alteration::Catalog(self.snapshot.tree)),
+            false => ChangeFootprint::NONE,
+        }
+    }
 }
 
 impl UpdateSnapshot {
@@ -84,11 +103,31 @@ pub struct ScheduleSnapshots {
     pub schedule: Option<SnapshotSchedule>,
 }
 
+impl ChangeRequest for ScheduleSnapshots {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}
+
 /// Like [`ScheduleSnapshots`], for a schedule that also keeps snapshots by period.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleThinned {
     pub tree: InodeId,
     pub schedule: ThinnedSchedule,
+}
+
+impl ChangeRequest for ScheduleThinned {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+
+    fn feature(&self) -> Option<&'static Feature> {
+        Some(&crate::THINNED_SCHEDULES)
+    }
 }
 
 /// An inode as it was at the moment of a snapshot.
@@ -114,12 +153,32 @@ pub struct FreezeInodes {
     pub departed: Vec<InodeId>,
 }
 
+impl ChangeRequest for FreezeInodes {
+    type Reply = Vec<InodeId>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}
+
 /// Like [`FreezeInodes`], and also removes dirty rows that the snapshot has read (ADR 135). It
 /// needs [`DIRTY_NAMES`](crate::DIRTY_NAMES).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FreezeAndClean {
     pub freeze: FreezeInodes,
     pub rows: DirtyRows,
+}
+
+impl ChangeRequest for FreezeAndClean {
+    type Reply = Vec<InodeId>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+
+    fn feature(&self) -> Option<&'static Feature> {
+        Some(&crate::DIRTY_NAMES)
+    }
 }
 
 /// The rows of a [`DirtyPage`].
@@ -138,6 +197,14 @@ pub struct RecordEntries {
     /// The snapshot, which has frozen the directories.
     pub snapshot: SnapshotId,
     pub entries: Vec<RecordedEntry>,
+}
+
+impl ChangeRequest for RecordEntries {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// A name in a frozen directory.
@@ -167,12 +234,28 @@ pub struct StoreDigests {
     pub digests: Vec<(InodeId, MerkleDigest, DigestDetail)>,
 }
 
+impl ChangeRequest for StoreDigests {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}
+
 /// Servers only: releases a part of what this shard keeps for snapshots of which none is in
 /// their catalog. A repeat succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleaseSnapshot {
     /// The snapshots, as `VisitSnapshots` lists them.
     pub range: SnapshotRange,
+}
+
+impl ChangeRequest for ReleaseSnapshot {
+    type Reply = JobProgress;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Reads of the pinned state from which a client records a snapshot.

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Dentry;
+use super::{Dentry, QueryFootprint, QueryInput, QueryRequest};
 use crate::{Attributes, InodeId, Name, XattrName};
 
 /// The names that a sorted listing includes.
@@ -31,6 +31,14 @@ pub struct SortedListing {
     pub xattr: XattrName,
     /// The maximum number of entries, at most `LIST_ENTRIES_MAX`.
     pub limit: u32,
+}
+
+impl QueryRequest for SortedListing {
+    type Reply = SortedPage;
+
+    fn footprint(&self) -> QueryFootprint<'_> {
+        QueryFootprint::of(QueryInput::Listing(self.dir))
+    }
 }
 
 /// One entry of a sorted listing.

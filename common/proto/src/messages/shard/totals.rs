@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::{ChangeFootprint, ChangeRequest};
 use crate::tree::{FileWatch, TreeReport};
 use crate::{InodeId, ReferenceId, Time};
 
@@ -12,12 +13,28 @@ pub struct ReportTrees {
     pub reports: Vec<TreeReport>,
 }
 
+impl ChangeRequest for ReportTrees {
+    type Reply = Vec<bool>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}
+
 /// Asks for the sizes of files of this shard, now and after each change, for directories of another
 /// shard. The reply has one report for each pair, in order. A file that is gone has no bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchFiles {
     /// Pairs of a directory and a file in it; at most `LIST_ENTRIES_MAX`.
     pub files: Vec<(InodeId, InodeId)>,
+}
+
+impl ChangeRequest for WatchFiles {
+    type Reply = Vec<TreeReport>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Records what a round of reports has achieved. Each list has at most `LIST_ENTRIES_MAX` entries.
@@ -34,6 +51,14 @@ pub struct SettleTrees {
     /// Directories whose parents are on this shard. The command adds their totals to all ancestors
     /// there.
     pub local: Vec<InodeId>,
+}
+
+impl ChangeRequest for SettleTrees {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Reports whether the dentry of a reference was removed or restored.
@@ -55,9 +80,25 @@ pub struct ReportReferences {
     pub reports: Vec<ReferenceReport>,
 }
 
+impl ChangeRequest for ReportReferences {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}
+
 /// Records that the shards of the files have accepted these reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettleReferences {
     /// At most `LIST_ENTRIES_MAX`.
     pub reported: Vec<ReferenceReport>,
+}
+
+impl ChangeRequest for SettleReferences {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }

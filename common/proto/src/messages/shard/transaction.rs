@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Replace, VersionKey};
+use super::{
+    Alteration, ChangeFootprint, ChangeInput, ChangeRequest, LockedDentry, NewDentry, Replace,
+    VersionKey,
+};
 use crate::cdc::{EntryName, RemovalCondition};
 use crate::{InodeId, Name, NewAttributes, TransactionId};
 
@@ -18,11 +21,27 @@ pub struct CreateDirectory {
     pub default_acl: crate::EncodedAcl,
 }
 
+impl ChangeRequest for CreateDirectory {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::alters(Alteration::Directory(self.dir))
+    }
+}
+
 /// Undoes `CreateDirectory` before the directory was attached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbandonDirectory {
     pub dir: InodeId,
     pub transaction: TransactionId,
+}
+
+impl ChangeRequest for AbandonDirectory {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::alters(Alteration::Directory(self.dir))
+    }
 }
 
 /// Gives a new directory its name in its parent. A repeat succeeds.
@@ -35,6 +54,14 @@ pub struct AttachDirectory {
     pub transaction: TransactionId,
 }
 
+impl ChangeRequest for AttachDirectory {
+    type Reply = NewDentry;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::edits_name(self.parent, &self.name)
+    }
+}
+
 /// Locks a current dentry. Succeeds if this transaction already holds the lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockDentry {
@@ -42,6 +69,14 @@ pub struct LockDentry {
     pub name: Name,
     pub purpose: LockPurpose,
     pub transaction: TransactionId,
+}
+
+impl ChangeRequest for LockDentry {
+    type Reply = LockedDentry;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::edits_name(self.dir, &self.name)
+    }
 }
 
 /// What a dentry is locked for.
@@ -76,6 +111,14 @@ pub struct ReleaseDentry {
     pub name: Name,
     pub action: ReleaseAction,
     pub transaction: TransactionId,
+}
+
+impl ChangeRequest for ReleaseDentry {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::alters(Alteration::Directory(self.dir))
+    }
 }
 
 /// What happens to a dentry when it is unlocked.
@@ -113,12 +156,31 @@ pub struct DetachDirectory {
     pub condition: Option<RemovalCondition>,
 }
 
+impl ChangeRequest for DetachDirectory {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint {
+            input: ChangeInput::Listing(self.dir),
+            ..ChangeFootprint::alters(Alteration::Directory(self.dir))
+        }
+    }
+}
+
 /// Lifts the bar of `DetachDirectory`: the directory stays, is removed, or gets a new parent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettleDirectory {
     pub dir: InodeId,
     pub outcome: DirectoryOutcome,
     pub transaction: TransactionId,
+}
+
+impl ChangeRequest for SettleDirectory {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::alters(Alteration::Directory(self.dir))
+    }
 }
 
 /// What becomes of a detached directory.
@@ -140,6 +202,14 @@ pub struct ReviveDirectory {
     pub transaction: TransactionId,
 }
 
+impl ChangeRequest for ReviveDirectory {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::alters(Alteration::Directory(self.dir))
+    }
+}
+
 /// Locks a free name for a directory that is being restored, if its owned version exists and is
 /// not being collected. A repeat succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -153,6 +223,14 @@ pub struct LockVersion {
     pub transaction: TransactionId,
 }
 
+impl ChangeRequest for LockVersion {
+    type Reply = LockedDentry;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::alters(Alteration::Directory(self.dir))
+    }
+}
+
 /// Gives the locked name to the restored directory, and removes its old version. Succeeds without
 /// effect if the lock was released.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -162,6 +240,14 @@ pub struct RestoreDentry {
     pub key: VersionKey,
     pub inode: InodeId,
     pub transaction: TransactionId,
+}
+
+impl ChangeRequest for RestoreDentry {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::alters(Alteration::Directory(self.dir))
+    }
 }
 
 /// Keeps a file until a locked name in another directory refers to it. A repeat succeeds.
@@ -174,6 +260,14 @@ pub struct AddReference {
     pub transaction: TransactionId,
 }
 
+impl ChangeRequest for AddReference {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::alters_file(self.file)
+    }
+}
+
 /// Checks, adopts or discards a draft that belongs among the old versions of a directory of another
 /// shard. A repeat succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -183,6 +277,14 @@ pub struct SettleAbandoned {
     /// The name under which it is to be kept.
     pub place: EntryName,
     pub step: AbandonedStep,
+}
+
+impl ChangeRequest for SettleAbandoned {
+    type Reply = DraftSuccessor;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// The file whose content an abandoned draft was; `None` if no reader has seen the draft.
@@ -206,6 +308,14 @@ pub enum AbandonedStep {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TraceAncestors {
     pub dir: InodeId,
+}
+
+impl ChangeRequest for TraceAncestors {
+    type Reply = Ancestors;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// The parent of a directory, and its further ancestors up to one that the CDC knows.

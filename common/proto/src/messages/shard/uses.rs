@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::UnlinkFile;
+use super::{ChangeFootprint, ChangeRequest, UnlinkFile};
 use crate::last_use::{UseFingerprint, UseGrain, UseRecord};
-use crate::{InodeId, Time};
+use crate::{Feature, InodeId, Time};
 
 /// A request about the *read log* of a server: the reads that no commit has recorded yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +31,18 @@ pub struct RecordUses {
     pub grain: UseGrain,
     /// At most [`USE_BATCH_MAX`](crate::last_use::USE_BATCH_MAX).
     pub events: Vec<(InodeId, UseEvent)>,
+}
+
+impl ChangeRequest for RecordUses {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+
+    fn feature(&self) -> Option<&'static Feature> {
+        Some(&crate::LAST_USE)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +74,18 @@ pub struct UseRecords {
 /// [`EXPIRED_KEPT_MS`](crate::last_use::EXPIRED_KEPT_MS).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpireFile(pub UnlinkFile);
+
+impl ChangeRequest for ExpireFile {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        self.0.footprint()
+    }
+
+    fn feature(&self) -> Option<&'static Feature> {
+        Some(&crate::LAST_USE)
+    }
+}
 
 /// What a shard server knows about policies on use. Its replies carry this as their payload, so a
 /// client learns without a request whether it has to report its reads.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::{ChangeFootprint, ChangeRequest, NewDentry};
 use crate::{InodeId, Name, Time};
 
 /// What an old version is to the list of versions of its name.
@@ -55,6 +56,14 @@ pub struct MarkDeleted {
     pub kind: MarkerKind,
 }
 
+impl ChangeRequest for MarkDeleted {
+    type Reply = NewDentry;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::edits_name(self.dir, &self.name)
+    }
+}
+
 /// Takes the current file, an old version or a delete marker off the list of versions of a name.
 ///
 /// A marker is removed. A file becomes an old version of the kind [`VersionKind::Discarded`]. If
@@ -74,4 +83,12 @@ pub struct DiscardVersion {
     pub inode: InodeId,
     /// Old versions that were removed at this time or earlier are not listed.
     pub since: Time,
+}
+
+impl ChangeRequest for DiscardVersion {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::edits_name(self.dir, &self.name)
+    }
 }

@@ -3,10 +3,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Replace;
+use super::{
+    ChangeFootprint, ChangeInput, ChangeRequest, NewDentry, NewTransient, PlacedBlock, Replace,
+    SharedExtents, StartedFile,
+};
 use crate::redundancy::Placement;
 use crate::{
-    Checksum, ContentStamp, Cookie, DiskId, ExtentLayout, FileTime, InodeId, MacTag, Name,
+    Checksum, ContentStamp, Cookie, DiskId, ExtentLayout, Feature, FileTime, InodeId, MacTag, Name,
     NewAttributes, QuotaRule, Scheme,
 };
 
@@ -19,6 +22,14 @@ pub struct CreateTransient {
     pub attributes: NewAttributes,
     /// Its intended name, shown to operators; at most 255 bytes are kept.
     pub note: String,
+}
+
+impl ChangeRequest for CreateTransient {
+    type Reply = NewTransient;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Starts a transient file together with its first extent, which is in blocks.
@@ -34,6 +45,18 @@ pub struct CreateWithExtent {
     pub extent: NewExtent,
 }
 
+impl ChangeRequest for CreateWithExtent {
+    type Reply = StartedFile;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+
+    fn feature(&self) -> Option<&'static Feature> {
+        self.extent.feature()
+    }
+}
+
 /// Starts several empty transient files at once, for a mount that has to know the inode of a file
 /// before it knows what will become of it. Their attributes are chosen when they are published.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +65,14 @@ pub struct ReserveFiles {
     pub dir: InodeId,
     /// How many, 1 to `RESERVE_FILES_MAX`.
     pub count: u8,
+}
+
+impl ChangeRequest for ReserveFiles {
+    type Reply = Vec<(InodeId, Cookie)>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Starts several preallocations (ADR 86) whose blocks are on the same disks. So one request to a
@@ -54,6 +85,18 @@ pub struct PreallocateExtents {
     pub extent: NewExtent,
     /// How many, 1 to `PREALLOCATION_EXTENTS_MAX`.
     pub count: u8,
+}
+
+impl ChangeRequest for PreallocateExtents {
+    type Reply = Vec<StartedFile>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+
+    fn feature(&self) -> Option<&'static Feature> {
+        self.extent.feature()
+    }
 }
 
 /// Reserves a free name for a file that is being written: until it is published, given up or
@@ -69,6 +112,17 @@ pub struct ReserveName {
     pub name: Name,
 }
 
+impl ChangeRequest for ReserveName {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint {
+            input: ChangeInput::Entry(self.dir, &self.name),
+            ..ChangeFootprint::NONE
+        }
+    }
+}
+
 /// Appends bytes kept in the metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddInline {
@@ -81,6 +135,14 @@ pub struct AddInline {
     pub content: Vec<u8>,
 }
 
+impl ChangeRequest for AddInline {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}
+
 /// Appends a hole: zeros that take no space.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddHole {
@@ -90,6 +152,14 @@ pub struct AddHole {
     pub offset: u64,
     /// At least 1.
     pub size: u64,
+}
+
+impl ChangeRequest for AddHole {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Appends an extent in blocks. The reply says where to write each block.
@@ -104,6 +174,18 @@ pub struct AddExtent {
     pub certify: Option<(u64, Vec<Option<MacTag>>)>,
 }
 
+impl ChangeRequest for AddExtent {
+    type Reply = Vec<PlacedBlock>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+
+    fn feature(&self) -> Option<&'static Feature> {
+        self.extent.feature()
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewExtent {
     /// Bytes of the file in it.
@@ -115,6 +197,14 @@ pub struct NewExtent {
     pub checksums: Vec<Checksum>,
     /// Disks that placement must avoid.
     pub exclude: Vec<DiskId>,
+}
+
+impl NewExtent {
+    /// The feature that a change with this extent needs.
+    fn feature(&self) -> Option<&'static Feature> {
+        let is_ruled = matches!(self.placement, Placement::Ruled(_) | Placement::Repair(_));
+        is_ruled.then_some(&crate::SHARED_DOMAINS)
+    }
 }
 
 impl NewExtent {
@@ -151,6 +241,14 @@ pub struct ShareExtents {
     pub end: u64,
 }
 
+impl ChangeRequest for ShareExtents {
+    type Reply = SharedExtents;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::names_file(self.from)
+    }
+}
+
 /// Allocates replacements for blocks that could not be written. The reply has just these blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplaceBlocks {
@@ -163,6 +261,14 @@ pub struct ReplaceBlocks {
     /// Disks that placement must avoid, besides those of the blocks. If it is empty, the blocks may
     /// stay on their disks: the writer needs only new capabilities.
     pub exclude: Vec<DiskId>,
+}
+
+impl ChangeRequest for ReplaceBlocks {
+    type Reply = Vec<PlacedBlock>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Gives an extent that is not certified yet another encoding of the same bytes. Its blocks go to
@@ -178,6 +284,18 @@ pub struct RestartExtent {
     pub extent: NewExtent,
 }
 
+impl ChangeRequest for RestartExtent {
+    type Reply = Vec<PlacedBlock>;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+
+    fn feature(&self) -> Option<&'static Feature> {
+        Some(&crate::SHARED_DOMAINS)
+    }
+}
+
 /// Proves that the blocks of an extent are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertifyExtent {
@@ -188,6 +306,14 @@ pub struct CertifyExtent {
     /// One for each block in order; `None` where no disk could be found. At least
     /// `Scheme::blocks_min` must be there.
     pub proofs: Vec<Option<MacTag>>,
+}
+
+impl ChangeRequest for CertifyExtent {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Proves that the blocks of one extent are stored.
@@ -206,11 +332,27 @@ pub struct KeepAlive {
     pub cookie: Cookie,
 }
 
+impl ChangeRequest for KeepAlive {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
+}
+
 /// Aborts a transient file: it expires at once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbortTransient {
     pub file: InodeId,
     pub cookie: Cookie,
+}
+
+impl ChangeRequest for AbortTransient {
+    type Reply = ();
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::NONE
+    }
 }
 
 /// Makes a transient file visible.
@@ -228,6 +370,16 @@ pub struct Publish {
     pub ctime: Option<FileTime>,
     /// How quotas judge the file.
     pub quota: QuotaRule,
+}
+
+impl ChangeRequest for Publish {
+    type Reply = NewDentry;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        let (PublishTarget::Name { dir, name, .. } | PublishTarget::Version { dir, name, .. }) =
+            &self.target;
+        ChangeFootprint::edits_name(*dir, name)
+    }
 }
 
 /// Where a transient file is published.
@@ -299,4 +451,12 @@ pub struct CreateFile {
     /// Up to `INLINE_BYTES_MAX` bytes, possibly none.
     #[serde(with = "serde_bytes")]
     pub content: Vec<u8>,
+}
+
+impl ChangeRequest for CreateFile {
+    type Reply = NewDentry;
+
+    fn footprint(&self) -> ChangeFootprint<'_> {
+        ChangeFootprint::edits_name(self.dir, &self.name)
+    }
 }

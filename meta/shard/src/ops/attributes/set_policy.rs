@@ -35,7 +35,7 @@ impl Operation for SetPolicy {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{ClearPolicy, SetPolicy, ShardQuery, ShardReply};
+    use eggs_proto::shard::{ClearPolicy, DescribeDirectory, SetPolicy, ShardQuery, ShardReply};
     use eggs_proto::{BadPolicy, InlinePolicy, PolicyKind, StripePolicy};
 
     use super::*;
@@ -48,7 +48,7 @@ mod tests {
     }
 
     fn policies(bench: &Bench) -> Vec<Policy> {
-        match bench.query(&ShardQuery::Directory { dir: ROOT }) {
+        match bench.query(&ShardQuery::Directory(DescribeDirectory { dir: ROOT })) {
             Ok(ShardReply::Directory(info)) => info.policies,
             other => panic!("{other:?}"),
         }

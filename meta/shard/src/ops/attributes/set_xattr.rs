@@ -46,7 +46,9 @@ impl Operation for SetXattr {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{AbortTransient, RemoveXattr, SetXattr, ShardQuery, ShardReply};
+    use eggs_proto::shard::{
+        AbortTransient, GetXattr, ListXattrs, RemoveXattr, SetXattr, ShardQuery, ShardReply,
+    };
     use eggs_proto::{InodeId, ShardId, XATTRS_MAX, XattrName};
 
     use super::*;
@@ -74,14 +76,14 @@ mod tests {
 
     fn get(bench: &Bench, inode: InodeId, text: &str) -> Result<Vec<u8>, Refusal> {
         let name = name(text);
-        match bench.query(&ShardQuery::GetXattr { inode, name })? {
-            ShardReply::Xattr(value) => Ok(value),
+        match bench.query(&ShardQuery::GetXattr(GetXattr { inode, name }))? {
+            ShardReply::Xattr(value) => Ok(value.0),
             other => panic!("{other:?}"),
         }
     }
 
     fn list(bench: &Bench, inode: InodeId) -> Result<Vec<String>, Refusal> {
-        match bench.query(&ShardQuery::ListXattrs { inode })? {
+        match bench.query(&ShardQuery::ListXattrs(ListXattrs { inode }))? {
             ShardReply::Xattrs(all) => Ok(all.iter().map(|one| one.name.to_string()).collect()),
             other => panic!("{other:?}"),
         }

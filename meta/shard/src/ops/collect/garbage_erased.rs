@@ -56,7 +56,7 @@ impl Operation for GarbageErased {
 mod tests {
     use eggs_proto::shard::{
         AbortTransient, ErasedBlock, GarbageBlock, GarbageErased, NewTransient, ShardQuery,
-        ShardReply,
+        ShardReply, VisitGarbage,
     };
     use eggs_proto::{Refusal, Statement};
 
@@ -101,10 +101,10 @@ mod tests {
     #[test]
     fn only_servers_list_or_report_garbage() {
         let mut bench = Bench::new();
-        let query = ShardQuery::VisitGarbage {
+        let query = ShardQuery::VisitGarbage(VisitGarbage {
             after: None,
             limit: 1,
-        };
+        });
         assert_eq!(bench.query(&query), Err(Refusal::Forbidden));
         let erased = Vec::new();
         let refused = bench.change(GarbageErased {

@@ -29,7 +29,8 @@ mod tests {
     use eggs_machine::Store as _;
     use eggs_proto::fsck::FixStep;
     use eggs_proto::shard::{
-        BeginCollect, CollectVersion, ShardChange, ShardQuery, ShardReply, UnlinkFile, VersionQueue,
+        BeginCollect, CollectVersion, ListQueuedVersions, ShardChange, ShardQuery, ShardReply,
+        UnlinkFile, VersionPage, VersionQueue,
     };
     use eggs_proto::{ShardId, Time};
 
@@ -57,14 +58,14 @@ mod tests {
         let (mut names, mut from, mut after) = (String::new(), Time(0), None);
         loop {
             let (dir, limit) = (ROOT, 2);
-            let query = ShardQuery::QueuedVersions {
+            let query = ShardQuery::QueuedVersions(ListQueuedVersions {
                 dir,
                 queue,
                 from,
                 after,
                 limit,
-            };
-            let ShardReply::Versions { versions, more } = bench.query(&query)? else {
+            });
+            let ShardReply::Versions(VersionPage { versions, more }) = bench.query(&query)? else {
                 panic!("no versions");
             };
             names.extend(versions.iter().map(|it| it.key.name.to_string()));

@@ -62,7 +62,7 @@ impl Operation for RecordUses {
 #[cfg(test)]
 mod tests {
     use eggs_proto::last_use::{LastUse, UseGrain};
-    use eggs_proto::shard::{CollectVersion, ShardQuery, UnlinkFile, UseRecords};
+    use eggs_proto::shard::{CollectVersion, GetUses, ShardQuery, UnlinkFile, UseRecords};
     use eggs_proto::{InodeId, Time};
 
     use super::*;
@@ -77,7 +77,7 @@ mod tests {
 
     fn query(bench: &Bench, subject: InodeId) -> UseRecords {
         let subjects = vec![subject];
-        let reply = bench.query(&ShardQuery::Uses { subjects });
+        let reply = bench.query(&ShardQuery::Uses(GetUses { subjects }));
         reply.unwrap().try_into().unwrap()
     }
 

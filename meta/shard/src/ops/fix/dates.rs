@@ -108,7 +108,10 @@ fn plan_moves(
 #[cfg(test)]
 mod tests {
     use eggs_proto::fsck::ShardFix;
-    use eggs_proto::shard::{DestroyTransient, NewTransient, ShardChange, ShardQuery, UnlinkFile};
+    use eggs_proto::shard::{
+        DestroyTransient, ListVersions, NewTransient, ShardChange, ShardQuery, UnlinkFile,
+        VersionPage,
+    };
     use eggs_proto::{CAPABILITY_MS, FileTime};
 
     use super::*;
@@ -156,8 +159,8 @@ mod tests {
         let current = bench.create_file("a");
         let history = |bench: &Bench| {
             let (dir, after, limit) = (ROOT, None, 1000);
-            let reply = bench.query(&ShardQuery::Versions { dir, after, limit });
-            let Ok(ShardReply::Versions { versions, .. }) = reply else {
+            let reply = bench.query(&ShardQuery::Versions(ListVersions { dir, after, limit }));
+            let Ok(ShardReply::Versions(VersionPage { versions, .. })) = reply else {
                 panic!("{reply:?}");
             };
             assert!(versions.iter().map(|old| old.inode).eq(written.clone()));

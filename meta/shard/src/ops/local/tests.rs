@@ -2,8 +2,8 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    DirectoryOutcome, LockDentry, LockPurpose, MakeSubdirectory, MoveFile, NewDentry,
-    RemoveSubdirectory, Replace, SettleDirectory, SettleTrees, ShardQuery,
+    DirectoryOutcome, GetTreeTotals, LockDentry, LockPurpose, MakeSubdirectory, MoveFile,
+    NewDentry, RemoveSubdirectory, Replace, SettleDirectory, SettleTrees, ShardQuery,
 };
 use eggs_proto::tree::TreeTotals;
 use eggs_proto::{InodeId, Refusal, TransactionId};
@@ -101,7 +101,11 @@ fn one_command_adds_totals_to_all_ancestors_on_the_shard() {
         ..SettleTrees::default()
     };
     bench.serve(settle).unwrap();
-    let totals = TreeTotals::try_from(bench.query(&ShardQuery::Tree { dir: ROOT }).unwrap());
+    let totals = TreeTotals::try_from(
+        bench
+            .query(&ShardQuery::Tree(GetTreeTotals { dir: ROOT }))
+            .unwrap(),
+    );
     assert_eq!(totals.unwrap().current.directories, 5);
     assert!(work(&bench).is_empty());
 }

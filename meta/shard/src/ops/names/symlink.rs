@@ -53,7 +53,9 @@ impl Operation for CreateSymlink {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{CreateSymlink, SetAttributes, ShardQuery, ShardReply};
+    use eggs_proto::shard::{
+        CreateSymlink, ReadLink, SetAttributes, ShardQuery, ShardReply, SymlinkTarget,
+    };
     use eggs_proto::{AttributeChange, NewAttributes, Refusal};
 
     use super::*;
@@ -74,12 +76,15 @@ mod tests {
         symlink(&mut bench, "s", b"../\xff/x").unwrap();
         let inode = bench.lookup(ROOT, "s").unwrap();
         assert_eq!(inode.kind(), InodeKind::Symlink);
-        let target = bench.query(&ShardQuery::ReadLink { inode });
-        assert_eq!(target, Ok(ShardReply::Target(b"../\xff/x".to_vec())));
+        let target = bench.query(&ShardQuery::ReadLink(ReadLink { inode }));
+        assert_eq!(
+            target,
+            Ok(ShardReply::Target(SymlinkTarget(b"../\xff/x".to_vec())))
+        );
         assert_eq!(bench.stat(inode).unwrap().size, 6);
         assert_eq!(symlink(&mut bench, "s", b"y"), Err(Refusal::Exists));
         let file = bench.create_file("f");
-        let kind = bench.query(&ShardQuery::ReadLink { inode: file });
+        let kind = bench.query(&ShardQuery::ReadLink(ReadLink { inode: file }));
         assert_eq!(kind, Err(Refusal::Invalid(InvalidArgument::Kind)));
     }
 
@@ -117,7 +122,7 @@ mod tests {
         let stat = bench.stat(inode).unwrap();
         assert_eq!((stat.mode, stat.size), (BLOCK_DEVICE | 0o600, 2049));
         assert_eq!(bench.listed("a").unwrap().attributes, Some(stat));
-        let read = bench.query(&ShardQuery::ReadLink { inode });
+        let read = bench.query(&ShardQuery::ReadLink(ReadLink { inode }));
         assert_eq!(read, Err(Refusal::Invalid(InvalidArgument::Kind)));
     }
 

@@ -117,8 +117,9 @@ mod tests {
     use std::collections::BTreeSet;
 
     use eggs_proto::shard::{
-        BeginRepair, CollectVersion, FinishRepair, NewTransient, PlacedBlock, Replace, ReserveName,
-        ShardChange, ShardQuery, ShardReply, ShareExtents, StartedFile, UnlinkFile,
+        BeginRepair, CollectVersion, FilesOnDisk, FinishRepair, InodePage, NewTransient,
+        PlacedBlock, Replace, ReserveName, ShardChange, ShardQuery, ShardReply, ShareExtents,
+        StartedFile, UnlinkFile,
     };
     use eggs_proto::{DiskId, MacTag, TRANSIENT_MS};
 
@@ -187,13 +188,13 @@ mod tests {
     }
 
     fn degraded(bench: &Bench) -> Vec<InodeId> {
-        let query = ShardQuery::FilesOnDisk {
+        let query = ShardQuery::FilesOnDisk(FilesOnDisk {
             disk_id: DiskId::NOWHERE,
             after: None,
             limit: 100,
-        };
+        });
         match bench.query(&query) {
-            Ok(ShardReply::Inodes { inodes, .. }) => inodes,
+            Ok(ShardReply::Inodes(InodePage { inodes, .. })) => inodes,
             other => panic!("{other:?}"),
         }
     }

@@ -43,7 +43,7 @@ impl Operation for MarkBlocks {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{ShardQuery, ShardReply};
+    use eggs_proto::shard::{FilesOnDisk, InodePage, ShardQuery, ShardReply};
     use eggs_proto::{BlockId, DiskId, ExtentBlock, InodeId};
 
     use super::*;
@@ -57,13 +57,13 @@ mod tests {
     }
 
     fn is_listed(bench: &Bench, file: InodeId, disk_id: DiskId) -> bool {
-        let query = ShardQuery::FilesOnDisk {
+        let query = ShardQuery::FilesOnDisk(FilesOnDisk {
             disk_id,
             after: None,
             limit: 10,
-        };
+        });
         let listed = bench.query(&query);
-        matches!(listed, Ok(ShardReply::Inodes { inodes, .. }) if inodes == [file])
+        matches!(listed, Ok(ShardReply::Inodes(InodePage { inodes, .. })) if inodes == [file])
     }
 
     #[test]

@@ -4,9 +4,10 @@ use eggs_machine::{MemoryStore, Store as _};
 use eggs_proto::fsck::FindingCode;
 use eggs_proto::shard::{
     AddInline, BeginSnapshot, CaptureQuery, CaptureReply, CollectVersion, ContentChange,
-    DetachDirectory, EntryTarget, FreezeInodes, FrozenInode, JobProgress, KeepOld, LastContent,
-    NameDifference, RecordEntries, RecordedEntry, ReleaseSnapshot, Replace, SetAttributes,
-    ShardQuery, ShardReply, SnapshotUpdate, StoreDigests, UnlinkFile, UpdateSnapshot,
+    DescribeFrozen, DetachDirectory, EntryTarget, FreezeInodes, FrozenInode, JobProgress, KeepOld,
+    LastContent, NameDifference, RecordEntries, RecordedEntry, ReleaseSnapshot, Replace,
+    SetAttributes, ShardQuery, ShardReply, SnapshotUpdate, StoreDigests, SumHeldSpace, UnlinkFile,
+    UpdateSnapshot,
 };
 use eggs_proto::snapshot::{
     CATALOG_NAME, CHAIN_LENGTH, MerkleDigest, RECORDING_MS, SNAPSHOTS_MAX, SnapshotId,
@@ -113,7 +114,9 @@ impl Bench {
 
     fn digest_of(&self, inode: InodeId) -> Option<MerkleDigest> {
         let inodes = vec![inode];
-        let found = self.query(&ShardQuery::DescribeFrozen { inodes }).unwrap();
+        let found = self
+            .query(&ShardQuery::DescribeFrozen(DescribeFrozen { inodes }))
+            .unwrap();
         Vec::<FrozenInode>::try_from(found).unwrap()[0].digest
     }
 
@@ -248,7 +251,8 @@ fn held_file_is_destroyed_only_after_its_last_snapshot() {
         assert_eq!(bench.destroy(file), Err(Refusal::NotTransient));
         let frozen = bench.lookup(snapshot.root, "big").unwrap();
         assert_eq!(bench.extents(frozen), extents);
-        let Ok(ShardReply::HeldSpace(held)) = bench.query(&ShardQuery::HeldSpace { after: None })
+        let Ok(ShardReply::HeldSpace(held)) =
+            bench.query(&ShardQuery::HeldSpace(SumHeldSpace { after: None }))
         else {
             panic!("no held space");
         };

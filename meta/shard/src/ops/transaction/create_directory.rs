@@ -37,8 +37,8 @@ impl Operation for CreateDirectory {
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
-        AbandonDirectory, AttachDirectory, CreateDirectory, Replace, ShardChange, ShardQuery,
-        ShardReply,
+        AbandonDirectory, AttachDirectory, CreateDirectory, InodePage, Replace, ShardChange,
+        ShardQuery, ShardReply, VisitDirectories,
     };
     use eggs_proto::{InodeId, InodeKind, ShardId, TransactionId};
 
@@ -79,13 +79,16 @@ mod tests {
         let kind = create(&mut bench, file, T1);
         assert_eq!(kind, Err(Refusal::Invalid(InvalidArgument::Kind)));
         assert_eq!(bench.usage().directories, 2);
-        let all = ShardQuery::VisitDirectories {
+        let all = ShardQuery::VisitDirectories(VisitDirectories {
             after: None,
             limit: 10,
-        };
+        });
         let inodes = vec![ROOT, dir];
         let more = false;
-        assert_eq!(bench.query(&all), Ok(ShardReply::Inodes { inodes, more }));
+        assert_eq!(
+            bench.query(&all),
+            Ok(ShardReply::Inodes(InodePage { inodes, more }))
+        );
     }
 
     #[test]

@@ -63,8 +63,9 @@ impl Operation for DetachDirectory {
 mod tests {
     use eggs_proto::cdc::RemovalCondition;
     use eggs_proto::shard::{
-        CollectVersion, DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, ReleaseDentry,
-        RemoveDirectory, Replace, SetXattr, SettleDirectory, ShardQuery, ShardReply, UnlinkFile,
+        CollectVersion, DescribeDirectory, DetachDirectory, DirectoryOutcome, LockDentry,
+        LockPurpose, ReleaseDentry, RemoveDirectory, Replace, SetXattr, SettleDirectory,
+        ShardQuery, ShardReply, UnlinkFile,
     };
     use eggs_proto::{InodeKind, TransactionId, XattrMode, XattrName};
 
@@ -252,7 +253,7 @@ mod tests {
         let outcome = DirectoryOutcome::Moved { parent };
         let moved = settle(&mut bench, dir, outcome, T1);
         assert_eq!(moved, Ok(ShardReply::Done));
-        match bench.query(&ShardQuery::Directory { dir }) {
+        match bench.query(&ShardQuery::Directory(DescribeDirectory { dir })) {
             Ok(ShardReply::Directory(info)) => {
                 assert!(info.parent == parent && !info.removed);
             }

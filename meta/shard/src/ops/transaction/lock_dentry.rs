@@ -139,7 +139,8 @@ fn check_target(inode: Option<InodeId>, replace: Replace, kind: InodeKind) -> Op
 mod tests {
     use eggs_proto::TransactionId;
     use eggs_proto::shard::{
-        LockDentry, ReleaseAction, ReleaseDentry, RenameDentry, ShardReply, UnlinkFile,
+        ListDirectory, ListingPage, LockDentry, ReleaseAction, ReleaseDentry, RenameDentry,
+        ShardReply, UnlinkFile,
     };
 
     use super::*;
@@ -244,13 +245,13 @@ mod tests {
         for text in texts {
             bench.create_file(text);
         }
-        let query = eggs_proto::shard::ShardQuery::List {
+        let query = eggs_proto::shard::ShardQuery::List(ListDirectory {
             dir: ROOT,
             after: None,
             limit: 100,
-        };
+        });
         let in_order = |bench: &Bench| match bench.query(&query) {
-            Ok(ShardReply::Listing { entries, more }) => {
+            Ok(ShardReply::Listing(ListingPage { entries, more })) => {
                 let names: Vec<_> = entries.iter().map(|e| e.name.to_string()).collect();
                 (names, more)
             }

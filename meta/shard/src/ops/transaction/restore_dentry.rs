@@ -42,9 +42,10 @@ impl Operation for RestoreDentry {
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
-        BeginCollect, DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, LockVersion,
-        LockedDentry, OldVersion, ReleaseAction, ReleaseDentry, RemoveDirectory, RestoreDentry,
-        ReviveDirectory, SetPolicy, SettleDirectory, ShardChange, ShardReply,
+        BeginCollect, DescribeDirectory, DetachDirectory, DirectoryOutcome, LockDentry,
+        LockPurpose, LockVersion, LockedDentry, OldVersion, ReleaseAction, ReleaseDentry,
+        RemoveDirectory, RestoreDentry, ReviveDirectory, SetPolicy, SettleDirectory, ShardChange,
+        ShardReply,
     };
     use eggs_proto::{InodeId, Policy, Refusal, StripePolicy, TransactionId};
 
@@ -142,7 +143,7 @@ mod tests {
         assert_eq!(bench.versions(ROOT), []);
         let file = bench.create_file_as(dir, "f", eggs_proto::shard::Replace::Never);
         assert!(file.is_ok());
-        let asked = eggs_proto::shard::ShardQuery::Directory { dir };
+        let asked = eggs_proto::shard::ShardQuery::Directory(DescribeDirectory { dir });
         let Ok(ShardReply::Directory(info)) = bench.query(&asked) else {
             panic!("not a directory");
         };

@@ -56,7 +56,9 @@ pub(crate) fn new_transient(
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{CreateTransient, ShardQuery, ShardReply};
+    use eggs_proto::shard::{
+        CreateTransient, ShardQuery, ShardReply, TransientPage, VisitTransients,
+    };
     use eggs_proto::{InvalidArgument, NewAttributes, Refusal, ShardId};
 
     use super::shorten_note;
@@ -88,11 +90,12 @@ mod tests {
         let mut bench = Bench::new();
         let first = bench.create_transient().file;
         let second = bench.create_transient().file;
-        let query = ShardQuery::VisitTransients {
+        let query = ShardQuery::VisitTransients(VisitTransients {
             after: None,
             limit: 10,
-        };
-        let Ok(ShardReply::Transients { transients, .. }) = bench.query(&query) else {
+        });
+        let Ok(ShardReply::Transients(TransientPage { transients, .. })) = bench.query(&query)
+        else {
             panic!("no transients");
         };
         let seen: Vec<_> = transients

@@ -7,8 +7,10 @@
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
+use super::snapshots::frozen;
+use crate::query::{Query, QueryContext};
 use eggs_machine::{Fault, from_bytes};
-use eggs_proto::shard::{Dentry, NameScope, ShardReply, SortedEntry, SortedListing, SortedPage};
+use eggs_proto::shard::{Dentry, NameScope, SortedEntry, SortedListing, SortedPage};
 use eggs_proto::{
     ContentTime, InodeId, InvalidArgument, Name, Refusal, SORT_BOUND_BYTES_MAX, XattrName,
 };
@@ -16,7 +18,7 @@ use eggs_proto::{
 use super::page::ReplyPage;
 use crate::keys::{self, NameRow, NameSection};
 use crate::records::{DentryRecord, InodeRecord, XattrRecord};
-use crate::result::{OpReply, OpResult};
+use crate::result::OpResult;
 use crate::state::{KeyRange, StateReader, visit_range};
 
 /// Approximate size of an entry without its name and extended attribute, in bytes.
@@ -48,19 +50,24 @@ impl IndexedName {
     }
 }
 
-pub(crate) fn answer(read: StateReader<'_>, listing: &SortedListing) -> OpReply {
-    if listing.prefix.len().max(listing.from.len()) > SORT_BOUND_BYTES_MAX {
-        return Err(InvalidArgument::List.into());
+impl Query for SortedListing {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        if self.dir.is_read_only() {
+            return frozen::list_sorted(read, self);
+        }
+        if self.prefix.len().max(self.from.len()) > SORT_BOUND_BYTES_MAX {
+            return Err(InvalidArgument::List.into());
+        }
+        let dir = self.dir;
+        let own = InodeRecord::Directory(read.directory(dir)?).attributes(dir);
+        let page = fill_page(read, self)?;
+        Ok(SortedPage {
+            own,
+            own_xattr: read.xattr(dir, &self.xattr)?.map(|value| value.0),
+            entries: page.entries,
+            more: page.more,
+        })
     }
-    let dir = listing.dir;
-    let own = InodeRecord::Directory(read.directory(dir)?).attributes(dir);
-    let page = fill_page(read, listing)?;
-    Ok(ShardReply::Sorted(SortedPage {
-        own,
-        own_xattr: read.xattr(dir, &listing.xattr)?.map(|value| value.0),
-        entries: page.entries,
-        more: page.more,
-    }))
 }
 
 fn fill_page(read: StateReader<'_>, listing: &SortedListing) -> OpResult<ReplyPage<SortedEntry>> {

@@ -5,10 +5,11 @@
 
 use std::ops::ControlFlow;
 
+use crate::query::{Query, QueryContext};
 use eggs_machine::{Fault, StoreRead, from_bytes};
 use eggs_proto::shard::{
     CaptureQuery, CaptureReply, CapturedInode, ComparedNames, DirectoryCursor,
-    DirectoryDifferences, EntryTarget, InodeImage, NameDifference,
+    DirectoryDifferences, EntryTarget, InodeImage, ListImages, NameDifference,
 };
 use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotId};
 use eggs_proto::tree::TreeSums;
@@ -176,6 +177,12 @@ fn find_copy(read: StateReader<'_>, id: InodeId) -> OpResult<FrozenDirectory> {
     read.check_shard(id)?;
     let record = read.find_frozen(id)?.ok_or(Refusal::NoSnapshot)?;
     Ok(FrozenDirectory::from_record(id, &record)?)
+}
+
+impl Query for ListImages {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        list_images(read, self.dir, self.unless, self.after.as_ref())
+    }
 }
 
 /// Answers `ListImages`.

@@ -1,12 +1,27 @@
 //! Shows a catalog as the directory `.snapshots`. It exists while a snapshot is published.
 
-use eggs_proto::shard::{Dentry, InodeImage};
+use crate::query::{Query, QueryContext};
+use eggs_proto::shard::{Dentry, GetCatalog, GetSchedule, InodeImage};
 use eggs_proto::snapshot::{SnapshotCatalog, SnapshotInfo};
 use eggs_proto::{AclKind, Attributes, InodeId, Name, PosixAcl, Refusal, Time};
 
 use crate::records::InodeRecord;
 use crate::result::OpResult;
 use crate::state::StateReader;
+
+impl Query for GetCatalog {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        read.directory(self.tree)?;
+        Ok(read.catalog(self.tree)?)
+    }
+}
+
+impl Query for GetSchedule {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        read.directory(self.tree)?;
+        Ok(read.schedule(self.tree)?)
+    }
+}
 
 /// The catalog of a directory, if it has a published snapshot.
 pub(crate) fn shown_catalog(read: StateReader<'_>, tree: InodeId) -> OpResult<SnapshotCatalog> {

@@ -2,8 +2,10 @@
 
 use std::ops::Range;
 
+use crate::query::{Query, QueryContext};
 use eggs_proto::shard::{
-    Dentry, DirectoryInfo, InodeImage, ShardQuery as Q, ShardReply, SortedPage,
+    Dentry, DescribeFrozen, DirectoryInfo, ExtentPage, InodeImage, ListDirectory, ListExtents,
+    ListingPage, SortedListing, SortedPage,
 };
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
 use eggs_proto::tree::{TreeSums, TreeTotals};
@@ -14,75 +16,72 @@ use eggs_proto::{
 
 use super::catalog::{catalog_image, find_root, shown_catalog};
 use super::{image_bytes, listing};
+use crate::queries::extents;
 use crate::queries::page::ReplyPage;
-use crate::queries::{extents, read_link};
 use crate::records::snapshot::{EntryRecord, FrozenBody, frozen_attributes};
-use crate::result::{OpReply, OpResult};
+use crate::result::OpResult;
 use crate::state::StateReader;
 
-/// Answers a query whose [subject](super::read_only_subject) is `id`.
-pub(crate) fn answer(read: StateReader<'_>, id: InodeId, query: &Q) -> OpReply {
-    let own = || read_image(read, id);
-    let own_directory = || match id.is_directory() {
-        true => own(),
-        false => Err(Refusal::NotDirectory.into()),
-    };
-    Ok(match query {
-        Q::Stat { .. } => ShardReply::Attributes(own()?.attributes),
-        Q::ListXattrs { .. } => ShardReply::Xattrs(own()?.xattrs),
-        Q::GetXattr { name, .. } => {
-            ShardReply::Xattr(take_xattr(own()?, name).ok_or(Refusal::NoAttribute)?)
-        }
-        Q::ReadLink { .. } => read_link::answer(read, read.part_at(id, 0)?.inode)?,
-        Q::Extents {
-            offset,
-            limit,
-            version,
-            ..
-        } => match version.is_none_or(|version| version == id) {
-            true => {
-                let (page, size) = read_extents(read, id, *offset, *limit)?;
-                ShardReply::Extents {
-                    extents: page.entries,
-                    more: page.more,
-                    content: ContentStamp { version: id, size },
-                }
-            }
-            false => return Err(Refusal::NoVersion.into()),
-        },
-        Q::List { after, limit, .. } => {
-            let ReplyPage { entries, more, .. } =
-                listing::read_hashed(read, id, after.as_ref(), NameHash(u64::MAX), *limit)?;
-            ShardReply::Listing { entries, more }
-        }
-        Q::ListSorted(wanted) => {
-            let (own, page) = (own_directory()?, listing::list_sorted(read, wanted)?);
-            ShardReply::Sorted(SortedPage {
-                own: own.attributes,
-                own_xattr: take_xattr(own, &wanted.xattr),
-                entries: page.entries,
-                more: page.more,
-            })
-        }
-        Q::Directory { .. } => ShardReply::Directory(DirectoryInfo {
-            attributes: own_directory()?.attributes,
-            parent: find_parent(read, id)?,
-            policies: Vec::new(),
-            removed: false,
-            acl: access_acl(own()?),
-            versions: 0,
-            has_retention_lock: false,
-        }),
-        Q::Versions { .. } => {
-            let (_, versions, more) = (own_directory()?, Vec::new(), false);
-            ShardReply::Versions { versions, more }
-        }
-        Q::Tree { .. } => ShardReply::Tree(TreeTotals {
-            current: sum_tree(read, id)?,
-            old: TreeSums::default(),
-        }),
-        _without_subject => return Err(Refusal::Unsupported.into()),
+pub(crate) fn list_extents(read: StateReader<'_>, query: &ListExtents) -> OpResult<ExtentPage> {
+    let version = query.file;
+    if query.version.is_some_and(|wanted| wanted != version) {
+        return Err(Refusal::NoVersion.into());
+    }
+    let (page, size) = read_extents(read, query.file, query.offset, query.limit)?;
+    Ok(ExtentPage {
+        extents: page.entries,
+        more: page.more,
+        content: ContentStamp { version, size },
     })
+}
+
+pub(crate) fn list_directory(
+    read: StateReader<'_>,
+    query: &ListDirectory,
+) -> OpResult<ListingPage> {
+    let (after, last) = (query.after.as_ref(), NameHash(u64::MAX));
+    let ReplyPage { entries, more, .. } =
+        listing::read_hashed(read, query.dir, after, last, query.limit)?;
+    Ok(ListingPage { entries, more })
+}
+
+pub(crate) fn list_sorted(read: StateReader<'_>, query: &SortedListing) -> OpResult<SortedPage> {
+    let own = read_directory_image(read, query.dir)?;
+    let page = listing::list_sorted(read, query)?;
+    Ok(SortedPage {
+        own: own.attributes,
+        own_xattr: take_xattr(own, &query.xattr),
+        entries: page.entries,
+        more: page.more,
+    })
+}
+
+pub(crate) fn describe_directory(read: StateReader<'_>, dir: InodeId) -> OpResult<DirectoryInfo> {
+    let own = read_directory_image(read, dir)?;
+    Ok(DirectoryInfo {
+        attributes: own.attributes,
+        parent: find_parent(read, dir)?,
+        policies: Vec::new(),
+        removed: false,
+        acl: access_acl(own),
+        versions: 0,
+        has_retention_lock: false,
+    })
+}
+
+pub(crate) fn sum_totals(read: StateReader<'_>, dir: InodeId) -> OpResult<TreeTotals> {
+    Ok(TreeTotals {
+        current: sum_tree(read, dir)?,
+        old: TreeSums::default(),
+    })
+}
+
+/// Like [`read_image`], but it refuses a file.
+pub(crate) fn read_directory_image(read: StateReader<'_>, dir: InodeId) -> OpResult<InodeImage> {
+    match dir.is_directory() {
+        true => read_image(read, dir),
+        false => Err(Refusal::NotDirectory.into()),
+    }
 }
 
 /// The attributes of a read-only inode, with its own number.
@@ -124,23 +123,25 @@ pub(super) fn describe_entry(read: StateReader<'_>, entry: EntryRecord) -> OpRes
     })
 }
 
-/// Answers `DescribeFrozen`.
-pub(crate) fn describe_inodes(read: StateReader<'_>, inodes: &[InodeId]) -> OpReply {
-    if inodes.len() > FROZEN_BATCH_MAX {
-        return Err(InvalidArgument::List.into());
-    }
-    let mut page = ReplyPage::new(u32::MAX);
-    for id in inodes {
-        let record = read.frozen(*id)?;
-        let bytes = image_bytes(&record.image);
-        if page.add_entry(record.into_details(*id), bytes).is_break() {
-            break;
+impl Query for DescribeFrozen {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let inodes = &self.inodes;
+        if inodes.len() > FROZEN_BATCH_MAX {
+            return Err(InvalidArgument::List.into());
         }
+        let mut page = ReplyPage::new(u32::MAX);
+        for id in inodes {
+            let record = read.frozen(*id)?;
+            let bytes = image_bytes(&record.image);
+            if page.add_entry(record.into_details(*id), bytes).is_break() {
+                break;
+            }
+        }
+        Ok(page.entries)
     }
-    Ok(ShardReply::FrozenInodes(page.entries))
 }
 
-pub(super) fn take_xattr(image: InodeImage, name: &XattrName) -> Option<Vec<u8>> {
+pub(crate) fn take_xattr(image: InodeImage, name: &XattrName) -> Option<Vec<u8>> {
     let found = image.xattrs.into_iter().find(|xattr| xattr.name == *name);
     found.map(|xattr| xattr.value)
 }

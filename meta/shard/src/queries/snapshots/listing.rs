@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use crate::query::{Query, QueryContext};
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::shard::{
-    DirectoryCursor, EntryDetails, FrozenEntry, FrozenPage, FrozenSelection, ListEntry, ShardReply,
+    DirectoryCursor, EntryDetails, FrozenEntry, FrozenPage, FrozenSelection, ListEntry, ListFrozen,
     SortedEntry, SortedListing,
 };
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
@@ -21,7 +22,7 @@ use crate::keys::snapshot::{self as key, SnapshotSection};
 use crate::queries::list_sorted::first_bound;
 use crate::queries::page::ReplyPage;
 use crate::records::snapshot::{EntryRecord, FrozenRecord};
-use crate::result::{OpReply, OpResult};
+use crate::result::OpResult;
 use crate::state::{FoundEntry, StateReader};
 
 /// Approximate size of an entry without its name and extended attributes, in bytes.
@@ -134,88 +135,86 @@ pub(super) fn list_sorted(
     Ok(page)
 }
 
-/// Answers `ListFrozen`.
-pub(crate) fn list_frozen(
-    read: StateReader<'_>,
-    id: InodeId,
-    from: &[u8],
-    selection: FrozenSelection,
-) -> OpReply {
-    if from.len() > SORT_BOUND_BYTES_MAX || from.contains(&0) {
-        return Err(InvalidArgument::List.into());
-    }
-    let dir = read.frozen_directory(id)?;
-    let other = match selection {
-        FrozenSelection::UnlessIn(other) => Some(read.frozen_directory(other)?),
-        FrozenSelection::All | FrozenSelection::Digests => None,
-    };
-    let other = other.filter(|other| other.series == dir.series);
-    // A change gives each directory above it a new copy (ADR 113).
-    if other.is_some_and(|other| other.number == dir.number) {
-        let (entries, next) = (Vec::new(), None);
-        return Ok(ShardReply::FrozenEntries(FrozenPage { entries, next }));
-    }
-    let is_shared = |FoundEntry { first, record }: FoundEntry| {
-        !record.inode.is_directory() && other.is_some_and(|other| record.is_in(first, other.number))
-    };
-    let (mut rows, mut skipped, mut next) = (Vec::new(), 0, None);
-    read.visit_entries(dir, SnapshotSection::Sorted, from, |position, entry| {
-        if rows.len() == FROZEN_BATCH_MAX || skipped == SKIPPED_MAX {
-            next = Some(position.to_vec());
-        } else if is_shared(entry) {
-            skipped += 1;
-        } else {
-            rows.push((key::parse_sort_key(position)?, entry.record));
+impl Query for ListFrozen {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let (id, from, selection) = (self.dir, &self.from[..], self.selection);
+        if from.len() > SORT_BOUND_BYTES_MAX || from.contains(&0) {
+            return Err(InvalidArgument::List.into());
         }
-        Ok(continue_if(next.is_none()))
-    })?;
-    let mut page = ReplyPage::new(u32::MAX);
-    add_details(read, rows, |name, inode, record| {
-        let (details, bytes) = match record {
-            None => (EntryDetails::Elsewhere, size_of::<InodeId>()),
-            Some(FrozenRecord {
-                digest: Some(digest),
-                ref image,
-                ..
-            }) if selection == FrozenSelection::Digests
-                && image.xattrs.is_empty()
-                && image.attributes.links <= 1 =>
-            {
-                let Attributes {
-                    mode,
-                    uid,
-                    gid,
-                    mtime,
+        let dir = read.frozen_directory(id)?;
+        let other = match selection {
+            FrozenSelection::UnlessIn(other) => Some(read.frozen_directory(other)?),
+            FrozenSelection::All | FrozenSelection::Digests => None,
+        };
+        let other = other.filter(|other| other.series == dir.series);
+        // A change gives each directory above it a new copy (ADR 113).
+        if other.is_some_and(|other| other.number == dir.number) {
+            let (entries, next) = (Vec::new(), None);
+            return Ok(FrozenPage { entries, next });
+        }
+        let is_shared = |FoundEntry { first, record }: FoundEntry| {
+            !record.inode.is_directory()
+                && other.is_some_and(|other| record.is_in(first, other.number))
+        };
+        let (mut rows, mut skipped, mut next) = (Vec::new(), 0, None);
+        read.visit_entries(dir, SnapshotSection::Sorted, from, |position, entry| {
+            if rows.len() == FROZEN_BATCH_MAX || skipped == SKIPPED_MAX {
+                next = Some(position.to_vec());
+            } else if is_shared(entry) {
+                skipped += 1;
+            } else {
+                rows.push((key::parse_sort_key(position)?, entry.record));
+            }
+            Ok(continue_if(next.is_none()))
+        })?;
+        let mut page = ReplyPage::new(u32::MAX);
+        add_details(read, rows, |name, inode, record| {
+            let (details, bytes) = match record {
+                None => (EntryDetails::Elsewhere, size_of::<InodeId>()),
+                Some(FrozenRecord {
+                    digest: Some(digest),
+                    ref image,
                     ..
-                } = image.attributes;
-                let details = EntryDetails::Hashed {
-                    uid,
-                    gid,
-                    mtime,
-                    mode,
-                    digest,
-                };
-                (details, ENTRY_BYTES)
-            }
-            Some(record) => {
-                let bytes = image_bytes(&record.image);
-                let details = Box::new(record.into_details(inode));
-                (EntryDetails::Whole(details), bytes)
-            }
-        };
-        let bytes = bytes + name.as_bytes().len();
-        let entry = FrozenEntry {
-            name,
-            inode,
-            details,
-        };
-        page.add_entry(entry, bytes)
-    })?;
-    if let Some(last) = page.entries.last().filter(|_| page.more) {
-        next = Some(key::after_position(&key::sort_key(&last.name, last.inode)));
+                }) if selection == FrozenSelection::Digests
+                    && image.xattrs.is_empty()
+                    && image.attributes.links <= 1 =>
+                {
+                    let Attributes {
+                        mode,
+                        uid,
+                        gid,
+                        mtime,
+                        ..
+                    } = image.attributes;
+                    let details = EntryDetails::Hashed {
+                        uid,
+                        gid,
+                        mtime,
+                        mode,
+                        digest,
+                    };
+                    (details, ENTRY_BYTES)
+                }
+                Some(record) => {
+                    let bytes = image_bytes(&record.image);
+                    let details = Box::new(record.into_details(inode));
+                    (EntryDetails::Whole(details), bytes)
+                }
+            };
+            let bytes = bytes + name.as_bytes().len();
+            let entry = FrozenEntry {
+                name,
+                inode,
+                details,
+            };
+            page.add_entry(entry, bytes)
+        })?;
+        if let Some(last) = page.entries.last().filter(|_| page.more) {
+            next = Some(key::after_position(&key::sort_key(&last.name, last.inode)));
+        }
+        let entries = page.entries;
+        Ok(FrozenPage { entries, next })
     }
-    let entries = page.entries;
-    Ok(ShardReply::FrozenEntries(FrozenPage { entries, next }))
 }
 
 /// Passes each entry to `add` until it breaks, with the record of a file of this shard.

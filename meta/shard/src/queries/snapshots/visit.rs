@@ -1,9 +1,13 @@
 //! Lists what a shard keeps for snapshots: catalogs, parts of snapshots, and held content.
 
+use crate::query::{Query, QueryContext};
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::InodeId;
-use eggs_proto::shard::{HeldSpacePage, HoldingFile, ShardReply};
-use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotRange};
+use eggs_proto::shard::{
+    HeldSpacePage, HoldingFile, InodePage, ListHoldingFiles, SumHeldSpace, VisitCatalogs,
+    VisitSnapshots,
+};
+use eggs_proto::snapshot::FROZEN_BATCH_MAX;
 use eggs_proto::tree::TreeSums;
 
 use super::listing::continue_if;
@@ -11,7 +15,7 @@ use crate::keys::snapshot::{SnapshotSection, parse_inodes};
 use crate::keys::{self, SNAPSHOTS};
 use crate::queries::page::ReplyPage;
 use crate::records::snapshot::HeldSums;
-use crate::result::OpReply;
+use crate::result::OpResult;
 use crate::state::{KeyRange, StateReader, visit_range};
 
 /// Most held files that one page adds up.
@@ -24,52 +28,62 @@ fn range_after(section: SnapshotSection, after: Option<&[InodeId]>) -> KeyRange 
     KeyRange::with_prefix(SNAPSHOTS, &prefix, from)
 }
 
-pub(crate) fn list_catalogs(read: StateReader<'_>, after: Option<InodeId>, limit: u32) -> OpReply {
-    let after = after.as_ref().map(std::slice::from_ref);
-    let (mut page, range) = (
-        ReplyPage::new(limit),
-        range_after(SnapshotSection::Catalogs, after),
-    );
-    visit_range::<Fault>(read.store, &range, |key, _| {
-        let ([tree], _) = parse_inodes(key)?;
-        Ok(page.add_entry(tree, key.len()))
-    })?;
-    let (inodes, more) = (page.entries, page.more);
-    Ok(ShardReply::Inodes { inodes, more })
-}
-
-pub(crate) fn list_snapshots(read: StateReader<'_>, after: Option<SnapshotRange>) -> OpReply {
-    let mut found = Vec::new();
-    while found.len() < FROZEN_BATCH_MAX
-        && let Some(next) = read.next_range(found.last().copied().or(after))?
-    {
-        found.push(next);
+impl Query for VisitCatalogs {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let Self { after, limit } = *self;
+        let after = after.as_ref().map(std::slice::from_ref);
+        let (mut page, range) = (
+            ReplyPage::new(limit),
+            range_after(SnapshotSection::Catalogs, after),
+        );
+        visit_range::<Fault>(read.store, &range, |key, _| {
+            let ([tree], _) = parse_inodes(key)?;
+            Ok(page.add_entry(tree, key.len()))
+        })?;
+        let (inodes, more) = (page.entries, page.more);
+        Ok(InodePage { inodes, more })
     }
-    Ok(ShardReply::Snapshots(found))
 }
 
-pub(crate) fn sum_held(read: StateReader<'_>, after: Option<(InodeId, InodeId)>) -> OpReply {
-    let after = after.map(<[InodeId; 2]>::from);
-    let range = range_after(SnapshotSection::Space, after.as_ref().map(|it| &it[..]));
-    let (mut trees, mut files, mut next) = (Vec::<(InodeId, TreeSums)>::new(), 0, None);
-    visit_range::<Fault>(read.store, &range, |key, value| {
-        let (([tree, file], _), HeldSums(sums)) = (parse_inodes(key)?, from_bytes(value)?);
-        match trees.last_mut() {
-            Some((last, total)) if *last == tree => *total = total.plus(sums),
-            Some(_) | None => trees.push((tree, sums)),
+impl Query for VisitSnapshots {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let mut found = Vec::new();
+        while found.len() < FROZEN_BATCH_MAX
+            && let Some(next) = read.next_range(found.last().copied().or(self.after))?
+        {
+            found.push(next);
         }
-        files += 1;
-        next = (files == HELD_FILES_MAX).then_some((tree, file));
-        Ok(continue_if(next.is_none()))
-    })?;
-    Ok(ShardReply::HeldSpace(HeldSpacePage { trees, next }))
+        Ok(found)
+    }
 }
 
-pub(crate) fn list_holding(read: StateReader<'_>, file: InodeId) -> OpReply {
-    read.check_shard(file)?;
-    let holds = read.holds(file)?.into_iter().map(|hold| HoldingFile {
-        tree: hold.tree,
-        frozen: hold.frozen,
-    });
-    Ok(ShardReply::HoldingFiles(holds.collect()))
+impl Query for SumHeldSpace {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let after = self.after.map(<[InodeId; 2]>::from);
+        let range = range_after(SnapshotSection::Space, after.as_ref().map(|it| &it[..]));
+        let (mut trees, mut files, mut next) = (Vec::<(InodeId, TreeSums)>::new(), 0, None);
+        visit_range::<Fault>(read.store, &range, |key, value| {
+            let (([tree, file], _), HeldSums(sums)) = (parse_inodes(key)?, from_bytes(value)?);
+            match trees.last_mut() {
+                Some((last, total)) if *last == tree => *total = total.plus(sums),
+                Some(_) | None => trees.push((tree, sums)),
+            }
+            files += 1;
+            next = (files == HELD_FILES_MAX).then_some((tree, file));
+            Ok(continue_if(next.is_none()))
+        })?;
+        Ok(HeldSpacePage { trees, next })
+    }
+}
+
+impl Query for ListHoldingFiles {
+    fn answer(&self, read: StateReader<'_>, _: &QueryContext<'_>) -> OpResult<Self::Reply> {
+        let file = self.file;
+        read.check_shard(file)?;
+        let holds = read.holds(file)?.into_iter().map(|hold| HoldingFile {
+            tree: hold.tree,
+            frozen: hold.frozen,
+        });
+        Ok(holds.collect())
+    }
 }

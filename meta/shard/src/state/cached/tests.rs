@@ -1,9 +1,9 @@
 use eggs_machine::{Store as _, StoreRead as _, Stored, Table, from_bytes, to_bytes};
 use eggs_proto::fsck::{FindingCode, FixStep};
 use eggs_proto::shard::{
-    CreateSymlink, LockDentry, LockPurpose, OldVersion, ReleaseAction, ReleaseDentry, RenameDentry,
-    Replace, SetAttributes, SetXattr, ShardChange, ShardQuery, ShardReply, UndeleteFile,
-    UnlinkFile,
+    CreateSymlink, ListDirectory, ListingPage, LockDentry, LockPurpose, LookupName, OldVersion,
+    ReleaseAction, ReleaseDentry, RenameDentry, Replace, SetAttributes, SetXattr, ShardChange,
+    ShardQuery, ShardReply, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{
     AttributeChange, FileTime, InodeId, InodeKind, NewTime, ShardId, XattrMode, XattrName,
@@ -27,12 +27,12 @@ fn dentry(bench: &Bench, dir: InodeId, text: &str) -> DentryRecord {
 /// Compares the attributes in lookups, listings and `stat`.
 fn agree(bench: &Bench, dir: InodeId, texts: &[&str]) {
     let limit = 100;
-    let listing = bench.query(&ShardQuery::List {
+    let listing = bench.query(&ShardQuery::List(ListDirectory {
         dir,
         after: None,
         limit,
-    });
-    let Ok(ShardReply::Listing { entries, .. }) = listing else {
+    }));
+    let Ok(ShardReply::Listing(ListingPage { entries, .. })) = listing else {
         panic!("{listing:?}");
     };
     assert_eq!(entries.len(), texts.len());
@@ -40,10 +40,10 @@ fn agree(bench: &Bench, dir: InodeId, texts: &[&str]) {
         let inode = entry.dentry.inode;
         let stat = Some(bench.stat(inode).unwrap());
         assert_eq!(entry.dentry.attributes, stat);
-        let lookup = bench.query(&ShardQuery::Lookup {
+        let lookup = bench.query(&ShardQuery::Lookup(LookupName {
             dir,
             name: entry.name.clone(),
-        });
+        }));
         let Ok(ShardReply::Dentry(found)) = lookup else {
             panic!("{lookup:?}");
         };

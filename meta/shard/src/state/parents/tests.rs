@@ -3,7 +3,8 @@
 use eggs_machine::{MemoryStore, RestoredRow, Store as _};
 use eggs_proto::fsck::{FindingCode, ShardFix};
 use eggs_proto::shard::{
-    CommitContent, ContentChange, SettleTrees, ShardQuery, ShardReply, UnlinkFile, WatchFiles,
+    CommitContent, ContentChange, GetTreeTotals, SettleTrees, ShardQuery, ShardReply, UnlinkFile,
+    WatchFiles,
 };
 use eggs_proto::tree::{FileWatch, TreeReport, TreeTotals};
 use eggs_proto::{InodeId, InodeKind, QuotaRule, ShardId, Time};
@@ -30,7 +31,7 @@ fn grow(bench: &mut Bench, file: InodeId, bytes: usize) {
 }
 
 fn totals(bench: &Bench) -> TreeTotals {
-    let reply = bench.query(&ShardQuery::Tree { dir: ROOT });
+    let reply = bench.query(&ShardQuery::Tree(GetTreeTotals { dir: ROOT }));
     reply.unwrap().try_into().unwrap()
 }
 

@@ -1,8 +1,8 @@
 use std::ops::Range;
 
 use eggs_proto::shard::{
-    AddHole, CollectVersion, DraftEnding, LastContent, NewContent, NewTransient, SetLocks,
-    ShardQuery, UnlinkFile,
+    AddHole, CollectVersion, DraftEnding, GetTreeTotals, LastContent, NewContent, NewTransient,
+    SetLocks, ShardQuery, UnlinkFile,
 };
 use eggs_proto::tree::TreeTotals;
 use eggs_proto::{LOCK_LEASE_MS, SHARERS_MAX, VERSION_MS_MIN};
@@ -56,7 +56,9 @@ fn edit_slices_blocks_and_frees_them_with_their_last_page() {
     let (dir, key, inode) = (ROOT, old.key, old.inode);
     bench.serve(CollectVersion { dir, key, inode }).unwrap();
     bench.destroy(inode).unwrap();
-    let totals = bench.query(&ShardQuery::Tree { dir }).unwrap();
+    let totals = bench
+        .query(&ShardQuery::Tree(GetTreeTotals { dir }))
+        .unwrap();
     let counted = TreeTotals::try_from(totals).unwrap().current.physical_bytes;
     let whole = extents[0].clone().unsliced().physical_bytes();
     assert!((whole * 9 / 10..whole).contains(&(counted as u64)));

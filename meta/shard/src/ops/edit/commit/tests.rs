@@ -1,8 +1,8 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    AddHole, AddInline, CollectVersion, LastContent, LockDentry, LockPurpose, NewContent,
-    NewTransient, Replace, SetLocks, SetXattr, ShardQuery, ShardReply, ShareExtents, UndeleteFile,
-    UnlinkFile,
+    AddHole, AddInline, CollectVersion, GetTreeTotals, GetXattr, LastContent, LockDentry,
+    LockPurpose, NewContent, NewTransient, Replace, SetLocks, SetXattr, ShardQuery, ShardReply,
+    ShareExtents, UndeleteFile, UnlinkFile, XattrValue,
 };
 use eggs_proto::{
     ShardId, TAIL_BYTES_MAX, TRANSIENT_MS, TURN_MS, VERSION_MS_MIN, XattrMode, XattrName,
@@ -252,11 +252,11 @@ fn replace_keeps_the_inode_and_leaves_an_old_version() {
     let kept = bench.stat(old.inode).unwrap();
     assert_eq!((kept.size, kept.mtime), (before.size, before.mtime));
     for inode in [file, old.inode] {
-        let found = bench.query(&ShardQuery::GetXattr {
+        let found = bench.query(&ShardQuery::GetXattr(GetXattr {
             inode,
             name: xattr.clone(),
-        });
-        assert_eq!(found, Ok(ShardReply::Xattr(value.clone())));
+        }));
+        assert_eq!(found, Ok(ShardReply::Xattr(XattrValue(value.clone()))));
     }
     assert_eq!(copy_of(&mut bench, file, file), Err(Refusal::Changed));
     assert_eq!(bench.read(file, None).unwrap(), b"new");
@@ -281,7 +281,8 @@ fn totals_count_blocks_once_that_two_versions_share() {
     let file = bench.create_big_file("a");
     let copy = copy_of(&mut bench, file, file).unwrap();
     let committed = bench.commit(file, replace(copy, place("a"), KeepOld::Always));
-    let Ok(ShardReply::Tree(totals)) = bench.query(&ShardQuery::Tree { dir: ROOT }) else {
+    let Ok(ShardReply::Tree(totals)) = bench.query(&ShardQuery::Tree(GetTreeTotals { dir: ROOT }))
+    else {
         panic!("no totals");
     };
     let physical_bytes = u128::from(committed.unwrap().attributes.physical_bytes);

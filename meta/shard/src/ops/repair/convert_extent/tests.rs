@@ -1,6 +1,6 @@
 use eggs_proto::shard::{
-    CollectVersion, ContentChange, KeepOld, LastContent, NewContent, NewTransient, PublishTarget,
-    Replace, ShardQuery, ShardReply, ShareExtents, UndeleteFile, UnlinkFile,
+    CollectVersion, ContentChange, GetTreeTotals, KeepOld, LastContent, NewContent, NewTransient,
+    PublishTarget, Replace, ShardQuery, ShardReply, ShareExtents, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::tree::TreeTotals;
 use eggs_proto::{Attributes, PAGE_BYTES, TRANSIENT_MS};
@@ -58,7 +58,9 @@ fn copy_of(bench: &mut Bench, from: InodeId, end: u64) -> NewTransient {
 }
 
 fn totals(bench: &Bench) -> (u64, u64) {
-    let reply = bench.query(&ShardQuery::Tree { dir: ROOT }).unwrap();
+    let reply = bench
+        .query(&ShardQuery::Tree(GetTreeTotals { dir: ROOT }))
+        .unwrap();
     let TreeTotals { current, old } = reply.try_into().unwrap();
     (current.physical_bytes as u64, old.physical_bytes as u64)
 }
@@ -221,7 +223,9 @@ fn an_old_version_that_keeps_its_blocks_counts_them() {
     let (file, dir) = (bench.create_big_file("a"), bench.create_directory("d", 1));
     edit(&mut bench, file, dir);
     let old_bytes = |bench: &Bench| {
-        let reply = bench.query(&ShardQuery::Tree { dir }).unwrap();
+        let reply = bench
+            .query(&ShardQuery::Tree(GetTreeTotals { dir }))
+            .unwrap();
         TreeTotals::try_from(reply).unwrap().old.physical_bytes
     };
     assert_eq!(old_bytes(&bench), 0);
