@@ -85,8 +85,9 @@ fn moved_file(cluster: &TestCluster) -> (InodeId, InodeId) {
 fn a_pass_ends_drafts_as_their_terms_say() {
     let cluster = TestCluster::new();
     let (dir, file) = moved_file(&cluster);
-    let NewTransient { file: shown, .. } =
-        save(&cluster, terms(at(ROOT, "new"), None, DraftEnding::Show));
+    let NewTransient {
+        file: published, ..
+    } = save(&cluster, terms(at(ROOT, "new"), None, DraftEnding::Show));
     let NewTransient { file: local, .. } = save(
         &cluster,
         terms(at(ROOT, "half"), None, DraftEnding::SetAside),
@@ -98,7 +99,7 @@ fn a_pass_ends_drafts_as_their_terms_say() {
     cluster.wait_ms(DRAFT_MS);
     let stats = run(pass::run_pass(&cluster, &mut memory)).stats;
     assert_eq!((stats.drafts, stats.files, stats.failure), (3, 0, None));
-    assert_eq!(cluster.lookup(ROOT, "new"), Some(shown));
+    assert_eq!(cluster.lookup(ROOT, "new"), Some(published));
     assert_eq!(cluster.only_version(ROOT).inode, local);
     assert_eq!(cluster.only_version(dir).inode, foreign);
     assert_eq!(cluster.lookup(dir, "f"), Some(file));

@@ -3,8 +3,8 @@
 //! Each pass over all shards has four steps:
 //!
 //! 1. Release what deleted and abandoned snapshots hold ([`snapshots`]).
-//! 2. Destroy transient files after their deadline. Their blocks become garbage. A draft is shown
-//!    or set aside instead, usually by a faster loop ([`drafts`]).
+//! 2. Destroy transient files after their deadline. Their blocks become garbage. A draft is
+//!    published or set aside instead, usually by a faster loop ([`drafts`]).
 //! 3. Collect old versions that the policy of their directory no longer protects. Their files
 //!    become expired transient files, and their directories are removed.
 //! 4. Erase garbage at the disks, and pass the proofs to the shard.

@@ -10,7 +10,7 @@ use eggs_proto::trouble::RepairWait;
 pub struct PassStats {
     /// Number of destroyed transient files.
     pub files: u64,
-    /// Number of drafts that were shown or set aside.
+    /// Number of drafts that were published or set aside.
     pub drafts: u64,
     /// Number of collected old versions.
     pub versions: u64,

@@ -90,7 +90,7 @@ const fn promise_against(bug: MountBug) -> MountPromise {
         MountBug::EditMakesInode => MountPromise::SameInode,
         MountBug::PolicyIgnored => MountPromise::Policy,
         MountBug::BaseOmitted | MountBug::AppendTorn => MountPromise::Merged,
-        MountBug::UnlockBeforeShowing => MountPromise::Locks,
+        MountBug::UnlockBeforePublishing => MountPromise::Locks,
         MountBug::EditOnHides => MountPromise::Visible,
         MountBug::SyncHides => MountPromise::PowerCut,
         MountBug::PagesKept | MountBug::SizeBeforePages | MountBug::DepartedReaderIgnored => {

@@ -151,7 +151,7 @@ pub use last_use::{SurveyObserver, UnusedEntry, UnusedSearch};
 pub use leases::{ChangeQueue, QueueNeed, boot_time};
 pub use namespace::{
     ClassStatistics, CommitTurn, POLICY_LIFETIME, RenameEntry, Statistics, own_attributes,
-    was_shown,
+    was_published,
 };
 pub use path::{FollowLast, NewEntry, PathVersions, Resolved, Versions, WayDirectory};
 pub use raw::shard::shard_reply;

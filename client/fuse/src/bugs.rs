@@ -20,8 +20,8 @@ pub enum MountBug {
     PolicyIgnored,
     /// An edit is committed without a look at the current content.
     BaseOmitted,
-    /// The mount unlocks before it shows its changes.
-    UnlockBeforeShowing,
+    /// The mount unlocks before it publishes its changes.
+    UnlockBeforePublishing,
     /// A new file is hidden under `edit on`.
     EditOnHides,
     /// `fsync` only saves a draft.

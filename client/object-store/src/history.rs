@@ -1,6 +1,6 @@
 //! The versions of a key: its object, and the old versions of its name.
 
-use eggs_client::{FileTime, InodeId, InodeKind, OldVersion, Time, VersionKind, was_shown};
+use eggs_client::{FileTime, InodeId, InodeKind, OldVersion, Time, VersionKind, was_published};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use crate::object_error::key_error;
@@ -66,7 +66,7 @@ fn is_listed(old: &OldVersion, since: Time) -> bool {
     let is_file = old.inode.kind() == InodeKind::File;
     old.removed > since
         && match old.kind {
-            VersionKind::Version => is_file && old.owned && !old.collecting && was_shown(old),
+            VersionKind::Version => is_file && old.owned && !old.collecting && was_published(old),
             VersionKind::Marker | VersionKind::NullMarker => true,
             VersionKind::Discarded => false,
         }

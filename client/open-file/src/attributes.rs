@@ -1,6 +1,6 @@
 //! The attributes of an open file (ADR 121).
 //!
-//! The cluster owns them, also while this host has content that the cluster does not show. Such
+//! The cluster owns them, also while this host has content that is not published. Such
 //! content only adds what its commit is going to change: size, times and set-id bits.
 //!
 //! **Invariant:** a time that a program has seen or set after the last write becomes the time of
@@ -17,8 +17,8 @@ pub struct OpenAttributes {
     stored: Attributes,
     /// The size for the programs of this host, in bytes.
     size: u64,
-    is_shown: bool,
-    unshown: Option<UnshownChange>,
+    is_published: bool,
+    unpublished: Option<UnpublishedChange>,
     revision: AttributesRevision,
 }
 
@@ -36,7 +36,7 @@ pub enum SetIdRule {
 
 /// A change of content that other hosts do not see yet.
 #[derive(Clone, Copy, Debug)]
-struct UnshownChange {
+struct UnpublishedChange {
     mtime: FileTime,
     ctime: FileTime,
     /// Whether `mtime` is final. If not, the content gets the time at which it appears.
@@ -52,8 +52,8 @@ impl OpenAttributes {
         Self {
             stored,
             size: stored.size,
-            is_shown: true,
-            unshown: None,
+            is_published: true,
+            unpublished: None,
             revision: AttributesRevision::default(),
         }
     }
@@ -62,11 +62,11 @@ impl OpenAttributes {
     /// returned in an earlier daemon.
     pub fn resume(shown: Attributes, fixed_time: Option<FileTime>, file: &OpenFile) -> Self {
         let mut resumed = Self::new(shown);
-        resumed.unshown = Some(UnshownChange {
+        resumed.unpublished = Some(UnpublishedChange {
             mtime: fixed_time.unwrap_or(shown.mtime),
             ctime: shown.ctime,
             is_time_fixed: fixed_time.is_some(),
-            written_bytes: file.unshown().written_bytes(),
+            written_bytes: file.unpublished().written_bytes(),
             set_ids: SetIdRule::Keep,
         });
         resumed.follow_file(file);
@@ -79,10 +79,10 @@ impl OpenAttributes {
             size: self.size,
             ..self.stored
         };
-        if let Some(change) = self.unshown {
+        if let Some(change) = self.unpublished {
             (shown.mtime, shown.ctime) = (change.mtime, change.ctime);
             shown.physical_bytes = shown.physical_bytes.saturating_add(change.written_bytes);
-            if self.is_shown && change.set_ids == SetIdRule::Clear {
+            if self.is_published && change.set_ids == SetIdRule::Clear {
                 shown.mode &= !Ownership::privileged_bits(shown.mode);
             }
         }
@@ -94,9 +94,9 @@ impl OpenAttributes {
         self.stored.inode
     }
 
-    /// See [`OpenFile::is_shown`].
-    pub const fn is_shown(&self) -> bool {
-        self.is_shown
+    /// See [`OpenFile::is_published`].
+    pub const fn is_published(&self) -> bool {
+        self.is_published
     }
 
     /// The mode in the cluster. It may have set-id bits that the next commit clears.
@@ -106,23 +106,23 @@ impl OpenAttributes {
 
     /// The time for the next commit; `None` for the time at which the content appears.
     pub fn fixed_time(&self) -> Option<FileTime> {
-        let fixed = self.unshown.filter(|change| change.is_time_fixed);
+        let fixed = self.unpublished.filter(|change| change.is_time_fixed);
         fixed.map(|change| change.mtime)
     }
 
     /// The state machine of the file has changed.
     pub fn follow_file(&mut self, file: &OpenFile) {
-        (self.size, self.is_shown) = (file.size(), file.is_shown());
-        self.unshown = self.unshown.filter(|_| file.differs_from_cluster());
-        if !file.is_shown() {
+        (self.size, self.is_published) = (file.size(), file.is_published());
+        self.unpublished = self.unpublished.filter(|_| file.differs_from_cluster());
+        if !file.is_published() {
             self.stored.links = u32::from(file.is_new());
         }
     }
 
     /// A program has changed the content, and has written this many bytes for that.
     pub fn on_write(&mut self, now: FileTime, bytes: u64, set_ids: SetIdRule) {
-        let before = self.unshown;
-        self.unshown = Some(UnshownChange {
+        let before = self.unpublished;
+        self.unpublished = Some(UnpublishedChange {
             mtime: now,
             ctime: now,
             is_time_fixed: false,
@@ -136,7 +136,7 @@ impl OpenAttributes {
 
     /// A program has closed the file, and other hosts wait for its content from now on.
     pub fn on_appearing(&mut self, now: FileTime) {
-        if let Some(change) = self.unshown.as_mut().filter(|it| !it.is_time_fixed) {
+        if let Some(change) = self.unpublished.as_mut().filter(|it| !it.is_time_fixed) {
             (change.mtime, change.ctime) = (now, now);
         }
     }
@@ -144,7 +144,7 @@ impl OpenAttributes {
     /// A program asks for the attributes. git and editors compare the time after `close`, and
     /// obstore makes an ETag of it.
     pub const fn on_stat(&mut self) {
-        if let Some(change) = &mut self.unshown {
+        if let Some(change) = &mut self.unpublished {
             change.is_time_fixed = true;
         }
     }
@@ -158,13 +158,14 @@ impl OpenAttributes {
         now: FileTime,
     ) {
         self.stored = self.stored.with_change(change, now);
-        if let Some(unshown) = &mut self.unshown {
-            unshown.ctime = unshown.ctime.max(now);
+        if let Some(unpublished) = &mut self.unpublished {
+            unpublished.ctime = unpublished.ctime.max(now);
             if let Some(time) = change.mtime {
-                (unshown.mtime, unshown.is_time_fixed) = (self.stored.mtime, time != NewTime::Now);
+                (unpublished.mtime, unpublished.is_time_fixed) =
+                    (self.stored.mtime, time != NewTime::Now);
             }
             if change.mode.is_some() {
-                unshown.set_ids = SetIdRule::Keep;
+                unpublished.set_ids = SetIdRule::Keep;
             }
         }
         if let Some(answer) = answer {
@@ -181,7 +182,7 @@ impl OpenAttributes {
     /// Returns true if the cluster has another owner, group, mode or number of names.
     pub fn is_behind(&self, current: &Attributes) -> bool {
         let status = |of: &Attributes| (of.uid, of.gid, of.mode, of.links);
-        self.is_shown && status(&self.stored) != status(current)
+        self.is_published && status(&self.stored) != status(current)
     }
 
     /// The caller notes this before it asks the cluster, for [`OpenAttributes::follow_status`].
@@ -193,7 +194,7 @@ impl OpenAttributes {
     /// come since the caller has asked, and may be newer.
     pub fn follow_status(&mut self, asked: AttributesRevision, current: &Attributes) -> bool {
         let is_newest = asked == self.revision;
-        if is_newest && self.is_shown && current.inode == self.stored.inode {
+        if is_newest && self.is_published && current.inode == self.stored.inode {
             self.take_status(current);
         }
         is_newest
@@ -216,10 +217,10 @@ impl OpenAttributes {
 
     /// The content is in this draft now. A new file has no other inode.
     pub fn on_saved(&mut self, draft: &Attributes) {
-        if !self.is_shown {
+        if !self.is_published {
             (self.stored.inode, self.stored.created) = (draft.inode, draft.created);
         }
-        if let Some(change) = self.unshown.as_mut().filter(|it| !it.is_time_fixed) {
+        if let Some(change) = self.unpublished.as_mut().filter(|it| !it.is_time_fixed) {
             (change.mtime, change.ctime) = (draft.mtime, draft.ctime);
         }
     }
@@ -228,7 +229,7 @@ impl OpenAttributes {
     /// has to set, if a program has seen it while the commit was under way.
     pub fn on_commit(&mut self, committed: &Attributes) -> Option<FileTime> {
         let missing = self.fixed_time().filter(|time| *time != committed.mtime);
-        self.unshown = None;
+        self.unpublished = None;
         self.on_answer(committed);
         self.stored.mtime = missing.unwrap_or(committed.mtime);
         missing
@@ -236,7 +237,7 @@ impl OpenAttributes {
 
     fn take_status(&mut self, current: &Attributes) {
         let rights = |of: &Attributes| (Ownership::privileged_bits(of.mode), of.uid, of.gid);
-        if let Some(change) = &mut self.unshown
+        if let Some(change) = &mut self.unpublished
             && (rights(&self.stored) != rights(current) || self.stored.inode != current.inode)
         {
             change.set_ids = SetIdRule::Clear; // the writer has not set these
@@ -284,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn unshown_content_keeps_its_time_and_follows_owner_and_mode() {
+    fn unpublished_content_keeps_its_time_and_follows_owner_and_mode() {
         let (mut attributes, current) = (written(owned(7, 0o666)), owned(8, 0o600));
         assert!(attributes.is_behind(&current));
         assert!(attributes.follow_status(attributes.revision(), &current));

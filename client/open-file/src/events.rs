@@ -103,7 +103,7 @@ impl OpenFile {
     pub fn guarded_ranges(&self, current: ContentStamp) -> Vec<Range<u64>> {
         let (base, is_guarded) = (self.base_size(), self.only_grows && !self.is_replacement());
         let ranges = self
-            .unshown
+            .unpublished
             .written()
             .map(|it| it.start.max(base)..it.end.min(current.size));
         Vec::from_iter(ranges.filter(|range| is_guarded && !range.is_empty()))
@@ -119,7 +119,7 @@ impl OpenFile {
     /// Comes before [`OpenFile::on_write`] for the pages of a mapping. The mount learns of them too
     /// late to refuse them. So if the policy protects these bytes, the program replaces the file.
     pub fn prepare_writeback(&mut self, offset: u64) {
-        if offset < self.fixed_bytes(None) && self.is_shown() && !self.shows_each_store() {
+        if offset < self.fixed_bytes(None) && self.is_published() && !self.publishes_each_store() {
             self.replacement.get_or_insert_default().overwrites = true;
         }
     }
@@ -146,7 +146,7 @@ impl OpenFile {
             self.request_refresh(); // another host may have changed the size
         }
         // Another host may have filled the empty file. Its bytes have to be cut off, too.
-        let is_stored = self.naming == FileNaming::Shown && self.draft.is_none();
+        let is_stored = self.naming == FileNaming::Published && self.draft.is_none();
         self.reloads |= size == 0 && self.size() == 0 && is_stored && self.unsaved.is_none();
         match &self.replacement {
             Some(old) if size == 0 && self.draft.is_some() && self.base_size() > 0 => {
@@ -163,7 +163,7 @@ impl OpenFile {
     /// A process has opened the file with `O_TRUNC`. The new content is hidden until the last
     /// close, unless a process appends to the file or the policy is `edit on`.
     pub fn on_replace(&mut self) {
-        if !self.shows_each_store() {
+        if !self.publishes_each_store() {
             self.replacement = Some(Replacement {
                 overwrites: true,
                 ..Replacement::default()
@@ -248,7 +248,7 @@ impl OpenFile {
     }
 
     /// Earlier changes of the directory are lost, and so is a `close` that came after them and has
-    /// relied on the delegation. Only a further `close` or an `fsync` shows the file.
+    /// relied on the delegation. Only a further `close` or an `fsync` publishes the file.
     pub fn on_lost_delegation(&mut self) {
         if self.is_deferred()
             && self.is_closed()
@@ -275,9 +275,9 @@ impl OpenFile {
         self.raise_goal(StoreGoal::Durable);
     }
 
-    /// Makes all changes visible, because a program syncs, renames or links the file.
+    /// Publishes all changes, because a program syncs, renames or links the file.
     pub fn make_visible(&mut self) {
-        self.raise_goal(StoreGoal::Shown);
+        self.raise_goal(StoreGoal::Published);
     }
 
     /// RELEASE: the last descriptor and the last mapping of a handle are gone.
@@ -289,7 +289,7 @@ impl OpenFile {
         let replacement = self.replacement.as_ref();
         self.raise_goal(match replacement.map(Replacement::at_release) {
             Some(DraftEnding::SetAside) => StoreGoal::SetAside,
-            Some(DraftEnding::Show) | None => StoreGoal::Shown,
+            Some(DraftEnding::Show) | None => StoreGoal::Published,
         });
     }
 
@@ -317,8 +317,8 @@ impl OpenFile {
         }
     }
 
-    /// A process closes another file that it has locked. What it wrote here is shown first, unless
-    /// this file is hidden. Returns true if steps follow.
+    /// A process closes another file that it has locked. What it wrote here is published first,
+    /// unless this file is hidden. Returns true if steps follow.
     pub fn store_writes_of(&mut self, owner: TableOwner) -> bool {
         let stores = self.replacement.is_none() && self.writers.contains(&owner);
         if stores {
@@ -341,13 +341,13 @@ impl OpenFile {
     /// The stored content, if it can follow the changes of other hosts. Unsaved edits stay on top
     /// of it. Unsaved appends have to be stored first, because they move with the end.
     pub fn following_base(&self) -> Option<ContentStamp> {
-        let is_shown = self.naming == FileNaming::Shown && self.draft.is_none();
-        let is_on_base = (self.unsaved.as_ref()).is_none_or(|new| *new == self.unshown);
-        let follows = is_shown && is_on_base && !self.is_replacement();
+        let is_published = self.naming == FileNaming::Published && self.draft.is_none();
+        let is_on_base = (self.unsaved.as_ref()).is_none_or(|new| *new == self.unpublished);
+        let follows = is_published && is_on_base && !self.is_replacement();
         self.base.filter(|_| follows && !self.has_unsaved_appends())
     }
 
-    /// The cluster shows this content, which is not older than the base. Returns true if it becomes
+    /// The cluster has this content, which is not older than the base. Returns true if it becomes
     /// the base.
     pub fn follow_content(&mut self, content: ContentStamp) -> bool {
         let follows = self.following_base().is_some_and(|base| base != content);
@@ -397,7 +397,7 @@ impl OpenFile {
     /// Returns true if a write goes to the end of the file, wherever other hosts have moved that.
     pub fn is_append(&self, position: WritePosition) -> bool {
         let is_at_end = !matches!(position, WritePosition::At(_));
-        is_at_end && self.replacement.is_none() && self.naming == FileNaming::Shown
+        is_at_end && self.replacement.is_none() && self.naming == FileNaming::Published
     }
 
     fn truncate(&mut self, size: u64) {
@@ -413,7 +413,7 @@ impl OpenFile {
 
     fn record_change(&mut self, owner: TableOwner, change: impl Fn(&mut ChangedBytes)) {
         change(self.unsaved.get_or_insert_default());
-        change(&mut self.unshown);
+        change(&mut self.unpublished);
         let is_crowded = self.writers.len() >= WRITERS_MAX;
         self.writers.insert(if is_crowded {
             TableOwner::UNKNOWN

@@ -14,7 +14,7 @@
 //! before is in the file, in a draft or in an old version. Only a deferred file, which is in a
 //! delegated directory, has no steps at its `close`.
 //!
-//! **Invariant:** a replacement is shown only after its last writer is released, or because a
+//! **Invariant:** a replacement is published only after its last writer is released, or because a
 //! program has synced, renamed, linked, locked, unlocked or appended to the file. From then on,
 //! its writers change an ordinary file.
 //!

@@ -49,8 +49,8 @@ pub struct OpenFile {
     #[serde(skip)] // the next daemon concludes it from the handles
     pub(crate) only_grows: bool,
     /// The changes that other hosts do not see yet, saved or not.
-    pub(crate) unshown: ChangedBytes,
-    /// Set if the changes are hidden until the last close. Otherwise each store shows them.
+    pub(crate) unpublished: ChangedBytes,
+    /// Set if the changes are hidden until the last close. Otherwise each store publishes them.
     pub(crate) replacement: Option<Replacement>,
     /// Set while there is a draft, to what the shard would do with it at its deadline.
     pub(crate) draft: Option<DraftEnding>,
@@ -61,7 +61,7 @@ pub struct OpenFile {
     pub(crate) conflict: Option<WriteConflict>,
     /// The number of conflicts on the way to the current goal.
     pub(crate) conflicts: u32,
-    /// Whether the base has to be fetched again once nothing is unshown.
+    /// Whether the base has to be fetched again once nothing is unpublished.
     pub(crate) reloads: bool,
     /// Whether a step has failed, so that no further one follows before the next event.
     pub(crate) waits: bool,
@@ -81,7 +81,7 @@ pub enum NewFile {
 pub(crate) enum FileNaming {
     /// The cluster knows the file.
     #[default]
-    Shown,
+    Published,
     /// Only this mount knows its name.
     New,
     /// It has no name, and the cluster is not going to know it.
@@ -107,7 +107,7 @@ pub(crate) enum StoreGoal {
     Durable,
     /// The name of the file leads all hosts to one inode.
     Named,
-    Shown,
+    Published,
     /// The replacement is an old version.
     SetAside,
 }
@@ -178,7 +178,7 @@ impl OpenFile {
 
     /// The same for the written ranges that only a draft has.
     pub fn saved_pieces(&self, bytes_max: u64) -> Vec<Range<u64>> {
-        let mut saved = RangeSet::from_iter(self.unshown.written());
+        let mut saved = RangeSet::from_iter(self.unpublished.written());
         for unsaved in self.unsaved.iter().flat_map(ChangedBytes::written) {
             saved.remove(unsaved);
         }
@@ -187,25 +187,25 @@ impl OpenFile {
 
     /// Returns true if the content has no byte that other hosts see.
     pub fn is_written_from_scratch(&self) -> bool {
-        let is_cut = self.unshown.kept_bytes(self.base_size()) == 0;
-        !self.appended && (is_cut || !self.is_shown())
+        let is_cut = self.unpublished.kept_bytes(self.base_size()) == 0;
+        !self.appended && (is_cut || !self.is_published())
     }
 
     /// The changes that [`FileStep::Merge`](crate::FileStep::Merge) lays over the current content.
-    pub const fn unshown(&self) -> &ChangedBytes {
-        &self.unshown
+    pub const fn unpublished(&self) -> &ChangedBytes {
+        &self.unpublished
     }
 
-    /// Returns true if this mount may see other content than the cluster shows. That includes a
+    /// Returns true if this mount may see other content than is published. That includes a
     /// replacement that is still empty: it must not take in what another host writes meanwhile.
     pub fn differs_from_cluster(&self) -> bool {
-        let is_hidden = self.replacement.is_some() || self.naming != FileNaming::Shown;
+        let is_hidden = self.replacement.is_some() || self.naming != FileNaming::Published;
         self.unsaved.is_some() || self.draft.is_some() || is_hidden
     }
 
     /// Returns true if other hosts can reach the file, though maybe with other content.
-    pub fn is_shown(&self) -> bool {
-        self.naming == FileNaming::Shown
+    pub fn is_published(&self) -> bool {
+        self.naming == FileNaming::Published
     }
 
     /// Returns true if the file has a name that only this mount knows.
@@ -226,7 +226,7 @@ impl OpenFile {
     /// Returns true if a `close` may have relied on a delegation that is not going to store the
     /// file.
     pub fn has_left_delegation(&self) -> bool {
-        self.deferral == StoreDeferral::Ended && self.naming != FileNaming::Shown
+        self.deferral == StoreDeferral::Ended && self.naming != FileNaming::Published
     }
 
     /// Returns true while there is a draft.
@@ -244,10 +244,11 @@ impl OpenFile {
         (self.replacement.as_ref()).is_some_and(|new| new.closed.is_some())
     }
 
-    /// Returns true if the cluster shows the file, and it is empty there as well as in this mount.
+    /// Returns true if the file is published, and it is empty in the cluster as well as in this
+    /// mount.
     pub fn is_empty_here_and_there(&self) -> bool {
-        let is_shown = self.naming == FileNaming::Shown && self.draft.is_none();
-        is_shown && self.base.is_some_and(|base| base.size == 0) && self.size() == 0
+        let is_published = self.naming == FileNaming::Published && self.draft.is_none();
+        is_published && self.base.is_some_and(|base| base.size == 0) && self.size() == 0
     }
 
     pub fn has_handle(&self, handle: u64) -> bool {
@@ -301,8 +302,8 @@ impl OpenFile {
         fixed.min().unwrap_or(0)
     }
 
-    /// Returns true if no replacement may be hidden, because no last close is going to show it.
-    pub(crate) fn shows_each_store(&self) -> bool {
+    /// Returns true if no replacement may be hidden, because no last close is going to publish it.
+    pub(crate) fn publishes_each_store(&self) -> bool {
         self.handles.values().any(|access| access.hides_nothing())
     }
 

@@ -41,8 +41,8 @@ pub enum FileStep {
     Replace(KeepOld),
     /// Take the turn, and fetch the stamp of the file's current content. The base stays.
     FetchCurrent,
-    /// Lay [`OpenFile::unshown`] over this content, and make that the next version of the file if
-    /// it still has this content. The old version is kept.
+    /// Lay [`OpenFile::unpublished`] over this content, and make that the next version of the file
+    /// if it still has this content. The old version is kept.
     Merge(ContentStamp),
     /// Look the name up. What it refers to is the file from now on. The base stays. If there
     /// is a draft, the shell sets it aside after the last step.
@@ -172,7 +172,7 @@ impl OpenFile {
             return Some(self.storing_step(unsaved));
         }
         match (self.draft, self.goal) {
-            (Some(_), StoreGoal::Named | StoreGoal::Shown) => {
+            (Some(_), StoreGoal::Named | StoreGoal::Published) => {
                 Some(FileStep::EndDraft(DraftEnding::Show))
             }
             (Some(_), StoreGoal::SetAside) => Some(FileStep::EndDraft(DraftEnding::SetAside)),
@@ -181,7 +181,7 @@ impl OpenFile {
                 (told != ending).then_some(FileStep::RenewDraft(ending))
             }
             (None, goal) => {
-                if goal >= StoreGoal::Shown {
+                if goal >= StoreGoal::Published {
                     self.replacement = None;
                 }
                 (self.reloads && self.unsaved.is_none()).then_some(FileStep::Reload)
@@ -200,7 +200,7 @@ impl OpenFile {
         let growth = growth.filter(|range| range.end - range.start <= limit);
         let is_unchanged = self.base.is_some() && base == 0 && self.size() == 0;
         let ending = self.ending_at_deadline();
-        let is_released = self.handles.is_empty() && self.goal == StoreGoal::Shown;
+        let is_released = self.handles.is_empty() && self.goal == StoreGoal::Published;
         let is_split = self.split_write.is_some();
         match (self.draft, growth) {
             (None, _) if self.is_deferred() && is_released => FileStep::Publish,
@@ -213,7 +213,9 @@ impl OpenFile {
             }
             (None, Some(range)) if self.appended => FileStep::Append(range, None),
             // The base is not the file if this mount has joined another host's.
-            (None, _) if self.base.is_none() || self.unshown != *unsaved => FileStep::FetchCurrent,
+            (None, _) if self.base.is_none() || self.unpublished != *unsaved => {
+                FileStep::FetchCurrent
+            }
             (None, Some(range)) => FileStep::Extend(range),
             (None, None) if unsaved.kept_bytes(base) == 0 => FileStep::Replace(KeepOld::Always),
             // In write-once mode, no host expects that its content is overwritten.
@@ -226,7 +228,7 @@ impl OpenFile {
 
     fn ending_at_deadline(&self) -> DraftEnding {
         match (&self.replacement, self.goal) {
-            (Some(_), StoreGoal::Named | StoreGoal::Shown) => DraftEnding::Show,
+            (Some(_), StoreGoal::Named | StoreGoal::Published) => DraftEnding::Show,
             (Some(new), StoreGoal::None | StoreGoal::Durable) => new.at_deadline(),
             (Some(_), StoreGoal::SetAside) | (None, _) => DraftEnding::SetAside,
         }
@@ -242,7 +244,7 @@ impl OpenFile {
             }
             FileStep::RenewDraft(ending) => self.draft = Some(ending),
             FileStep::EndDraft(DraftEnding::Show) | FileStep::Publish => {
-                (self.draft, self.naming, self.replacement) = (None, FileNaming::Shown, None);
+                (self.draft, self.naming, self.replacement) = (None, FileNaming::Published, None);
                 self.deferral = StoreDeferral::None;
                 self.on_commit(content);
             }
@@ -284,14 +286,14 @@ impl OpenFile {
         self.timer = self.timer.min(AppendTimer::Running);
         (self.base, self.unsaved, self.conflict) = (Some(content), None, None);
         self.is_unaccepted = false;
-        self.unshown = ChangedBytes::default();
+        self.unpublished = ChangedBytes::default();
         if self.replacement.is_none() {
             self.writers.clear();
         }
     }
 
     fn join_existing(&mut self, current: ContentStamp) {
-        (self.naming, self.conflict) = (FileNaming::Shown, None);
+        (self.naming, self.conflict) = (FileNaming::Published, None);
         if self.draft.take().is_some() {
             self.base = self.base.filter(|base| base.size > 0);
             self.unsaved.get_or_insert_default();
@@ -300,7 +302,7 @@ impl OpenFile {
             return;
         }
         self.replacement = None;
-        if self.unshown.is_empty() {
+        if self.unpublished.is_empty() {
             self.drop_changes();
         } else if self.goal == StoreGoal::SetAside {
             self.replacement = Some(Replacement::default());
@@ -313,9 +315,10 @@ impl OpenFile {
     fn give_up(&mut self, step: &FileStep) {
         (self.goal, self.conflict, self.reloads) = (StoreGoal::None, None, false);
         // The program learns that its call was refused, so no later store may depend on it.
-        let is_refused_write = self.is_unaccepted && self.unsaved.as_ref() == Some(&self.unshown);
-        if self.replacement.is_none() && (is_refused_write || self.unshown.is_mere_resize()) {
-            (self.unsaved, self.unshown) = (None, ChangedBytes::default());
+        let is_refused_write =
+            self.is_unaccepted && self.unsaved.as_ref() == Some(&self.unpublished);
+        if self.replacement.is_none() && (is_refused_write || self.unpublished.is_mere_resize()) {
+            (self.unsaved, self.unpublished) = (None, ChangedBytes::default());
             self.is_unaccepted = false;
         }
         // The step may have changed the draft all the same, so the next one replaces all of it.
@@ -323,7 +326,7 @@ impl OpenFile {
         if let (Some(unsaved), Some(_)) = (&mut self.unsaved, self.draft) {
             unsaved.truncate(size);
         }
-        let is_stranded = self.is_exported && self.draft.is_none() && self.is_shown();
+        let is_stranded = self.is_exported && self.draft.is_none() && self.is_published();
         if self.has_writers() || is_stranded || *step == FileStep::Reload {
             self.waits = true;
         } else if self.unsaved.is_some() {
@@ -334,7 +337,7 @@ impl OpenFile {
         }
     }
 
-    /// What was saved of an incomplete replacement must not be shown.
+    /// What was saved of an incomplete replacement must not be published.
     fn on_kept(&mut self) {
         self.conflict = None;
         match self.draft {
@@ -345,7 +348,7 @@ impl OpenFile {
 
     pub(crate) fn drop_changes(&mut self) {
         (self.unsaved, self.replacement) = (None, None);
-        (self.unshown, self.is_unaccepted) = (ChangedBytes::default(), false);
+        (self.unpublished, self.is_unaccepted) = (ChangedBytes::default(), false);
         self.lose_name();
         self.reloads = !self.is_nameless();
     }

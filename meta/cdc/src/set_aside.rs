@@ -30,7 +30,7 @@ pub(crate) fn advance(transaction: &mut Transaction, outcome: StepOutcome) -> Ne
         (SettleDraft(Adopt), outcome) => {
             let successor = match outcome {
                 StepOutcome::Settled(file) => Some(file),
-                _never_shown => None,
+                _never_published => None,
             };
             transaction.outcome = Some(TransactionOutcome::Done);
             NextAction::To(EnterDraft { successor })

@@ -42,7 +42,7 @@ impl AuditedChange {
             new(verb, entries.collect(), None)
         };
         let of_inode = |verb, inode| new(verb, Vec::new(), Some(inode));
-        // A draft may be shown without any further request, at its deadline.
+        // A draft may be published without any further request, at its deadline.
         let of_draft = |verb, it: &DraftTerms| new(verb, vec![it.place.clone()], it.replaces);
         match change {
             C::Commit(commit @ CommitContent { draft: None, .. }) => match commit.change.place() {

@@ -189,7 +189,7 @@ impl StateReader<'_> {
         Ok(Some((discard.dir, bytes, replaced)))
     }
 
-    /// What showing a draft of this size would change.
+    /// What publishing a draft of this size would change.
     fn draft_charge(self, terms: &DraftTerms, bytes: u128) -> Result<SizeChange, Fault> {
         let replaced = terms.replaces.map(|file| self.charged_bytes(file));
         Ok((terms.place.dir, bytes, replaced.transpose()?))

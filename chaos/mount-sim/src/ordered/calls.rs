@@ -142,8 +142,8 @@ impl OrderedRun {
         let model = &mut self.files[file];
         model.refresh_host(host);
         if is_write_once && flags & O_APPEND == 0 && (known.is_none() || flags & O_TRUNC != 0) {
-            let shown = known.map(|_| std::mem::take(&mut model.bytes));
-            model.hidden = Some(HiddenFile { host, shown });
+            let published = known.map(|_| std::mem::take(&mut model.bytes));
+            model.hidden = Some(HiddenFile { host, published });
         } else if flags & O_TRUNC != 0 {
             model.apply_change(host, FileChange::Truncate(0));
             self.sync_changes(host, file).await;
@@ -329,7 +329,7 @@ impl OrderedRun {
             .hidden
             .as_ref()
             .filter(|it| it.host == host)
-            .and_then(|it| it.shown.as_ref());
+            .and_then(|it| it.published.as_ref());
         let is_replaced = replaced.is_some_and(|old| !old.is_empty()) && !model.bytes.is_empty();
         let (may_be_log, old) = (model.may_be_log, model.contents_for(1 - host));
         model.sync_changes(host);
@@ -417,8 +417,12 @@ impl OrderedRun {
             return;
         }
         let model = &mut self.files[closed.file];
-        match model.hidden.take_if(|_| facts.is_killed).map(|it| it.shown) {
-            Some(Some(shown)) => model.bytes = shown,
+        match model
+            .hidden
+            .take_if(|_| facts.is_killed)
+            .map(|it| it.published)
+        {
+            Some(Some(published)) => model.bytes = published,
             Some(None) => self.names.retain(|_, file| *file != closed.file),
             None => self.sync_changes(closed.host, closed.file).await,
         }
@@ -465,7 +469,7 @@ impl OrderedRun {
             self.files[*file]
                 .hidden
                 .as_ref()
-                .is_some_and(|it| it.shown.is_some())
+                .is_some_and(|it| it.published.is_some())
         };
         if !is_free(source) || !is_free(target) || self.names.get(target).is_some_and(is_replaced) {
             return;

@@ -49,7 +49,7 @@ struct StaleContent {
 pub struct HiddenFile {
     pub host: usize,
     /// What the other host sees; `None` for a new file.
-    pub shown: Option<Vec<u8>>,
+    pub published: Option<Vec<u8>>,
 }
 
 #[derive(Default)]
@@ -72,13 +72,13 @@ impl ModelFile {
 
     /// Returns true if the name of the file is free for this host.
     pub fn is_unknown_to(&self, host: usize) -> bool {
-        (self.hidden.as_ref()).is_some_and(|it| it.host != host && it.shown.is_none())
+        (self.hidden.as_ref()).is_some_and(|it| it.host != host && it.published.is_none())
     }
 
     /// The bytes that a quota counts if the file has this size.
     pub fn charged_bytes(&self, size: usize) -> usize {
-        let shown = self.hidden.as_ref().and_then(|it| it.shown.as_ref());
-        size.max(shown.map_or(0, Vec::len))
+        let published = self.hidden.as_ref().and_then(|it| it.published.as_ref());
+        size.max(published.map_or(0, Vec::len))
     }
 
     pub fn apply_change(&mut self, host: usize, change: FileChange) {
@@ -101,7 +101,7 @@ impl ModelFile {
         self.has_stale_writer &= !self.is_free_for(host);
         if let Some(hidden) = self.hidden.take_if(|it| it.host == host) {
             self.may_be_log = false;
-            self.keep_stale(1 - host, hidden.shown.unwrap_or_default());
+            self.keep_stale(1 - host, hidden.published.unwrap_or_default());
         }
         for old in &mut self.stale[1 - host] {
             old.until.get_or_insert(Instant::now() + STALE_MAX);
@@ -117,7 +117,7 @@ impl ModelFile {
     pub fn contents_for(&mut self, host: usize) -> Vec<Vec<u8>> {
         self.stale[host].retain(|old| old.until.is_none_or(|until| Instant::now() < until));
         let newest = match &self.hidden {
-            Some(hidden) if hidden.host != host => hidden.shown.clone(),
+            Some(hidden) if hidden.host != host => hidden.published.clone(),
             Some(_) | None => Some(self.bytes.clone()),
         };
         let older = self.stale[host].iter().map(|old| old.bytes.clone());
@@ -134,7 +134,7 @@ impl ModelFile {
         let newest = self
             .hidden
             .as_ref()
-            .map_or_else(|| Some(self.bytes.clone()), |it| it.shown.clone());
+            .map_or_else(|| Some(self.bytes.clone()), |it| it.published.clone());
         unsynced
             .map(|old| Some(old.bytes.clone()))
             .chain([newest])

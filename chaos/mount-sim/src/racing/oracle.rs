@@ -74,7 +74,7 @@ struct WriteRecord {
     /// Whether a program has emptied the file afterwards, in the same session.
     is_emptied: bool,
     /// When it first was in a file with a name.
-    shown: Option<u64>,
+    published: Option<u64>,
 }
 
 pub struct Oracle {
@@ -215,7 +215,7 @@ impl Oracle {
             is_acknowledged: false,
             is_refused: false,
             is_emptied: false,
-            shown: None,
+            published: None,
         };
         self.writes.insert(value, write);
         value
@@ -244,7 +244,7 @@ impl Oracle {
         let stored = inode.and_then(|inode| self.contents.get(inode));
         for (old, place) in stored.into_iter().flatten() {
             if overlap(place, &write.places[0])
-                && self.writes[old].shown.is_some_and(|at| at < file.began)
+                && self.writes[old].published.is_some_and(|at| at < file.began)
             {
                 fail(
                     MountPromise::Policy,
@@ -315,10 +315,10 @@ impl Oracle {
     /// Returns true if the policy protects bytes of another host from a waiting write of a session.
     fn would_overwrite(&self, session: usize) -> bool {
         let (all, mount) = (self.writes.values(), self.sessions[session].mount);
-        let mut own =
-            (all.clone()).filter(|it| it.session == session && !it.is_append && it.shown.is_none());
+        let mut own = (all.clone())
+            .filter(|it| it.session == session && !it.is_append && it.published.is_none());
         let foreign =
-            all.filter(|it| self.sessions[it.session].mount != mount && it.shown.is_some());
+            all.filter(|it| self.sessions[it.session].mount != mount && it.published.is_some());
         let places = Vec::from_iter(foreign.flat_map(|it| &it.places));
         self.plan.policy != EditPolicy::On
             && own.any(|own| places.iter().any(|place| overlap(place, &own.places[0])))
@@ -480,9 +480,9 @@ impl Oracle {
             }
             let is_torn = workload == Workload::Logs && place.end - place.start != write.len;
             let is_repeated = bytes_of(runs, *value) > write.len;
-            if is_named && write.shown.is_none() {
-                write.shown = Some(self.clock);
-                self.judge_showing(*value);
+            if is_named && write.published.is_none() {
+                write.published = Some(self.clock);
+                self.judge_publication(*value);
             }
             if is_torn || is_repeated {
                 fail(
@@ -517,10 +517,10 @@ impl Oracle {
         }
     }
 
-    fn judge_showing(&mut self, value: u8) {
+    fn judge_publication(&mut self, value: u8) {
         let write = &self.writes[&value];
         let session = &self.sessions[write.session];
-        // A second open shows what was closed before its truncation.
+        // A second open publishes what was closed before its truncation.
         let is_plain = self.plan.workload == Workload::Replacements && session.opens == 1;
         if !is_plain || self.is_published(session) || (self.is_disturbed && self.plan.failures) {
             return;
@@ -538,7 +538,10 @@ impl Oracle {
             true if is_unfinished => "although its writer has not finished",
             true | false => return,
         };
-        fail(MountPromise::Whole, format!("#{value} is shown {problem}"));
+        fail(
+            MountPromise::Whole,
+            format!("#{value} is published {problem}"),
+        );
     }
 
     /// The writes of other mounts that a lookup must not miss if it begins now.
@@ -549,13 +552,13 @@ impl Oracle {
                 && !session.has_kill
                 && !self.is_removed(session)
                 && write.ended.is_some();
-            is_closed && session.mount != mount && session.name == name && write.shown.is_none()
+            is_closed && session.mount != mount && session.name == name && write.published.is_none()
         });
         due.map(|(value, _)| *value).collect()
     }
 
     /// A lookup has found this node. If that is a new file of its own host, it has asked no server.
-    pub fn demand_shown(&self, host: u64, found: Option<INodeNo>, due: &[u8]) {
+    pub fn demand_published(&self, host: u64, found: Option<INodeNo>, due: &[u8]) {
         let own = found.and_then(|node| self.last_sessions.get(&(host, node)));
         if own.is_some_and(|own| {
             self.sessions[*own].is_created && !self.sessions[*own].handles.is_empty()
@@ -566,7 +569,7 @@ impl Oracle {
             let write = &self.writes[value];
             let session = &self.sessions[write.session];
             let is_excused = self.moved > session.began || write.is_emptied;
-            write.shown.is_none() && !is_excused && !self.may_be_overwritten(write)
+            write.published.is_none() && !is_excused && !self.may_be_overwritten(write)
         });
         if let Some(value) = missed.filter(|_| !self.is_disturbed) {
             fail(
@@ -583,7 +586,10 @@ impl Oracle {
             let is_due = write.session == file.session
                 && write.ended.is_some_and(|at| at < began)
                 && !write.is_emptied;
-            is_due && !write.is_refused && write.shown.is_none() && !self.may_be_overwritten(write)
+            is_due
+                && !write.is_refused
+                && write.published.is_none()
+                && !self.may_be_overwritten(write)
         });
         if let Some((value, _)) = hidden.filter(|_| !is_excused) {
             let text = format!("#{value} is hidden after an fsync, or a close under `edit on`");
@@ -635,7 +641,7 @@ impl Oracle {
         };
         self.cuts.iter().any(is_cut)
             || self.writes.values().any(|other| {
-                let is_pending = other.shown.is_none_or(|shown| shown > write.at);
+                let is_pending = other.published.is_none_or(|published| published > write.at);
                 may_follow(other.session, other.at)
                     && is_pending
                     && is_same_content(other)
@@ -649,7 +655,7 @@ impl Oracle {
         self.demand_durable(shard);
 
         for name in NAMES {
-            self.demand_shown(0, None, &self.due_writes(0, name));
+            self.demand_published(0, None, &self.due_writes(0, name));
         }
     }
 }

@@ -124,7 +124,7 @@ async fn open_file(
     let directory = kernel.directory.lock().await;
     let due = oracle.lock().due_writes(kernel.id, name);
     let found = kernel.lookup(place(name)).await?.map(|seen| seen.node);
-    oracle.lock().demand_shown(kernel.id, found, &due);
+    oracle.lock().demand_published(kernel.id, found, &due);
     if found.is_some() && flags & O_EXCL != 0 {
         return Err(Errno::EXIST);
     }

@@ -155,14 +155,18 @@ impl World {
                 (ShardQuery::Lookup(LookupName { dir, name }), is_taken)
             }
         };
-        let is_shown = match self.peek(file.shard(), &query) {
+        let is_published = match self.peek(file.shard(), &query) {
             Ok(ShardReply::Attributes(found)) => found.version == file,
             Ok(ShardReply::Dentry(found)) => found.inode == file,
             Ok(_) | Err(_) => false,
         };
-        let outcome = if is_shown { "shown" } else { "set aside" };
+        let outcome = if is_published {
+            "published"
+        } else {
+            "set aside"
+        };
         self.coverage.hit(format!("a draft was {outcome}"));
-        match (is_shown, ending, replaces) {
+        match (is_published, ending, replaces) {
             (true, DraftEnding::Show, None) => self.oracle.names.enter(&place, file),
             (true, DraftEnding::Show, Some(replaced)) => {
                 let parts = self.oracle.contents.remove(&file).unwrap_or_default();
@@ -178,7 +182,7 @@ impl World {
         }
     }
 
-    /// No deadline may show a draft over a later change.
+    /// No deadline may publish a draft over a later change.
     fn outdate_drafts(&mut self, changed: InodeId) {
         for draft in self.oracle.drafts.values_mut() {
             if draft.terms.replaces == Some(changed) {

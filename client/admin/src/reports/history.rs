@@ -1,6 +1,6 @@
 //! The versions of a path, and the old versions in a directory.
 
-use eggs_client::{Client, ClientError, OptionalResult as _, Versions, was_shown};
+use eggs_client::{Client, ClientError, OptionalResult as _, Versions, was_published};
 use eggs_proto::shard::{OldVersion, VersionKind};
 use eggs_proto::{InodeId, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -46,13 +46,13 @@ impl VersionFacts {
             kind: if old.kind.is_marker() { MARKER } else { kind },
             inode: old.inode,
             owned: old.owned,
-            shown: was_shown(old),
+            shown: was_published(old),
             collecting: old.collecting,
             state: match (old.collecting, old.owned) {
                 (true, _) => "being collected",
                 (false, _) if old.kind.is_marker() => "delete marker",
                 (false, true) if old.kind == VersionKind::Discarded => "discarded",
-                (false, true) if !was_shown(old) => "kept, never shown",
+                (false, true) if !was_published(old) => "kept, never shown",
                 (false, true) => "kept",
                 (false, false) => "moved away",
             },

@@ -55,7 +55,7 @@ pub(crate) fn is_kept(version: &OldVersion) -> bool {
 
 /// Returns false for a draft that was set aside, such as the file of a killed writer, and for a
 /// delete marker.
-pub fn was_shown(version: &OldVersion) -> bool {
+pub fn was_published(version: &OldVersion) -> bool {
     version.key.created != version.removed
 }
 

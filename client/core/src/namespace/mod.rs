@@ -26,7 +26,7 @@ mod xattr;
 
 pub use attributes::own_attributes;
 pub(crate) use extents::ExtentSource;
-pub use history::was_shown;
+pub use history::was_published;
 pub(crate) use history::{held_at, is_kept};
 
 pub use locks::CommitTurn;

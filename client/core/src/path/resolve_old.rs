@@ -11,7 +11,7 @@ use eggs_proto::{InodeId, Name, Refusal, Time};
 use super::walk::{PathStep, PathWalk};
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::namespace::{held_at, is_kept, was_shown};
+use crate::namespace::{held_at, is_kept, was_published};
 
 /// All versions of one name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl Versions {
 
     /// Returns the draft that was set aside at exactly this time.
     pub fn set_aside_at(&self, time: Time) -> Option<&OldVersion> {
-        let is_draft = |old: &&OldVersion| !was_shown(old) && !old.kind.is_marker();
+        let is_draft = |old: &&OldVersion| !was_published(old) && !old.kind.is_marker();
         let mut drafts = self.old.iter().filter(is_draft);
         drafts.find(|draft| draft.removed == time)
     }
@@ -59,7 +59,7 @@ impl Versions {
     /// Returns the last time before `end` at which a version lost the name, at least `start`.
     fn last_removal(&self, start: Time, end: Time) -> Time {
         let before = self.old.partition_point(|old| old.removed < end);
-        let last = self.old.iter().take(before).rfind(|old| was_shown(old));
+        let last = self.old.iter().take(before).rfind(|old| was_published(old));
         last.map_or(start, |old| old.removed.max(start))
     }
 

@@ -48,7 +48,7 @@ impl RecordedSnapshot {
         &self.info
     }
 
-    /// Shows the snapshot in `.snapshots`.
+    /// Publishes the snapshot in `.snapshots`.
     ///
     /// # Errors
     /// `NoSnapshot` if it has expired. Also the [common errors](crate#errors): the snapshot then
@@ -74,7 +74,7 @@ impl RecordedSnapshot {
 }
 
 impl Client {
-    /// Records the tree below a directory at one moment, and shows it as `.snapshots/NAME`. It
+    /// Records the tree below a directory at one moment, and publishes it as `.snapshots/NAME`. It
     /// copies no content, and computes no digest: see [`Client::digest_snapshot`].
     ///
     /// The snapshot has all changes that were acknowledged before the call. It takes time for each

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use eggs_proto::shard::{ListEntry, OldVersion, VersionKind};
 use eggs_proto::{InodeId, Name, Time};
 
-use crate::namespace::{is_kept, was_shown};
+use crate::namespace::{is_kept, was_published};
 
 /// The names that one file or directory gets back.
 #[derive(Debug, PartialEq, Eq)]
@@ -48,11 +48,11 @@ pub(super) fn plan_undelete(
     versions: &[OldVersion],
     since: Option<Time>,
 ) -> Vec<ReturningInode> {
-    let shown = versions
+    let published = versions
         .iter()
-        .filter(|old| was_shown(old) && !old.collecting);
+        .filter(|old| was_published(old) && !old.collecting);
     let mut inodes = BTreeMap::<InodeId, InodeNames<'_>>::new();
-    for old in shown.clone() {
+    for old in published.clone() {
         let known = inodes.entry(old.inode).or_default();
         known.spans.push((old.key.created, old.removed));
         known.owner = known.owner.or(is_kept(old).then_some(old));
@@ -64,7 +64,7 @@ pub(super) fn plan_undelete(
             known.current = Some(name);
         }
     }
-    for old in shown.filter(|old| Some(old.removed) >= since) {
+    for old in published.filter(|old| Some(old.removed) >= since) {
         let is_link = || old.kind == VersionKind::Version && inodes[&old.inode].has_lost_link(old);
         if is_kept(old) || is_link() {
             let known = newest.entry(&old.key.name).or_insert(old);

@@ -98,7 +98,8 @@ impl Client {
         self.shard_change(draft.file.shard(), request).await
     }
 
-    /// Shows a draft or sets it aside. Returns the attributes of the inode that has the content.
+    /// Publishes a draft or sets it aside. Returns the attributes of the inode that has the
+    /// content.
     ///
     /// An owner that has got no recall since it saved the draft may pass `wanted`. The request then
     /// waits a moment to share the commit of the next change, unless that token is cancelled.

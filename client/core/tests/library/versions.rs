@@ -1,8 +1,8 @@
-//! A file keeps its inode while its content is replaced. Drafts are shown or set aside.
+//! A file keeps its inode while its content is replaced. Drafts are published or set aside.
 
 use eggs_client::{
     Client, ClientError, CommitTarget, MarkDeleted, MarkerKind, ReplacedContent, RunMode,
-    TreeOptions, was_shown,
+    TreeOptions, was_published,
 };
 use eggs_proto::cdc::EntryName;
 use eggs_proto::hello::PeerRole;
@@ -115,10 +115,10 @@ async fn undelete_brings_back_the_version_that_was_removed_last() {
     let file = put(&client, ROOT, "f", b"good").await.inode;
     set_aside(&client, "f", Some(file), b"half").await;
     assert_eq!(get(&client, file).await, b"good");
-    for (bytes, shown) in [(b"half", false), (b"good", true)] {
+    for (bytes, published) in [(b"half", false), (b"good", true)] {
         let versions = client.versions("/f").await.unwrap();
         let (newest, f) = (versions.newest_kept().unwrap(), name("f"));
-        assert_eq!(was_shown(newest), shown);
+        assert_eq!(was_published(newest), published);
         let restored = client.undelete(ROOT, newest, &f, Replace::Files).await;
         restored.unwrap();
         let now = client.lookup(ROOT, &f).await.unwrap().inode;

@@ -29,7 +29,10 @@ impl OpenFiles {
 
     /// Asks the cluster for the owner, group, mode and number of names of an open file.
     pub(crate) async fn refresh_status(&self, node: &FileNode) -> FsResult<()> {
-        let Some(own) = node.shared_attributes().filter(|own| own.lock().is_shown()) else {
+        let Some(own) = node
+            .shared_attributes()
+            .filter(|own| own.lock().is_published())
+        else {
             return Ok(());
         };
         // An answer that overtakes the second attempt was asked for after the first one.
@@ -66,7 +69,7 @@ impl OpenFiles {
             self.confirm_owner(who, node, &file).await?;
         }
         // A commit clears these bits, so earlier writes have to arrive before them.
-        if sets_privileges && file.core.is_shown() && !file.core.is_replacement() {
+        if sets_privileges && file.core.is_published() && !file.core.is_replacement() {
             file.core.make_durable();
             file = self.settle_file(node, file).await?;
         }
@@ -84,7 +87,7 @@ impl OpenFiles {
         is_allowed.then_some(()).ok_or(Errno::PERM)
     }
 
-    /// The time of unsaved content is stored with it, and that of a draft is shown with it.
+    /// The time of unsaved content is stored with it, and that of a draft is published with it.
     pub(crate) async fn change_attributes(
         &self,
         file: &FileState,

@@ -338,7 +338,7 @@ impl FileContent {
         current: Option<Arc<FileReader>>,
     ) -> (ChangedBytes, Option<Arc<FileReader>>) {
         match current {
-            Some(current) => (file.unshown().clone(), Some(current)),
+            Some(current) => (file.unpublished().clone(), Some(current)),
             None => (
                 file.unsaved().cloned().unwrap_or_default(),
                 self.base.clone(),

@@ -41,7 +41,7 @@ impl KeptDraft {
 
     /// Returns true if the time of the last save is no longer that at which the content appears:
     /// another host may have been given the old content since.
-    pub(crate) fn is_shown_late(&self, recalls: &RecallListeners) -> bool {
+    pub(crate) fn is_published_late(&self, recalls: &RecallListeners) -> bool {
         let (at, answered) = self.last_save;
         at.elapsed() > RELEASE_DELAY_MAX || answered != recalls.answered()
     }

@@ -43,7 +43,7 @@ impl OpenFiles {
         own.generation == current.generation || self.mount.settings.gateway
     }
 
-    /// The attributes of an open file, after it has followed what the cluster has just shown.
+    /// The attributes of an open file, after it has followed what the cluster has just returned.
     pub(crate) async fn open_attributes(
         self: &Arc<Self>,
         node: &Arc<FileNode>,
@@ -169,7 +169,7 @@ impl OpenFiles {
             // After a failure, the next look follows.
             if node
                 .shared_attributes()
-                .is_some_and(|own| own.lock().is_shown())
+                .is_some_and(|own| own.lock().is_published())
                 && let Ok(current) = files.mount.client.stat(inode).await
             {
                 let _ = files.open_attributes(&node, current).await;

@@ -52,7 +52,7 @@ pub(crate) struct FileNode {
 pub(crate) struct NodeView {
     /// `None` until the first open has loaded the file.
     attributes: Option<SharedAttributes>,
-    /// The content, if it is just what the cluster shows.
+    /// The content, if it equals the published content.
     pub(crate) stored: Option<Arc<FileReader>>,
     /// The directory in which the file had a name last.
     pub(crate) dir: Option<InodeId>,

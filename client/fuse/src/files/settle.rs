@@ -125,7 +125,7 @@ impl OpenFiles {
         tracing::trace!(file = %file.inode(), ?step, ?outcome, "step");
         let (is_foreign, refused_bytes) = match outcome {
             StepOutcome::Done(result) => (file.core.brings_foreign_bytes(step, result), 0),
-            _not_done => (false, file.core.unshown().written_bytes()),
+            _not_done => (false, file.core.unpublished().written_bytes()),
         };
         let goes_on = file.core.finish_step(step, outcome);
         if !goes_on {

@@ -98,7 +98,7 @@ impl OpenFiles {
             }
             FileStep::KeepOnHost => {
                 self.keep_on_host(file);
-                if !file.core.is_shown() {
+                if !file.core.is_published() {
                     // Its readers must not take it for an empty file.
                     self.handles.lose_handles(|_, it| it.node.id == node.id);
                 }
@@ -159,7 +159,7 @@ impl OpenFiles {
         let saved = file.content.base.as_ref().ok_or(Errno::IO)?;
         let (mut holder, mut saved) = (saved.inode(), saved.content());
         match self.mount.client.open_version(holder, saved.version).await {
-            // It was shown, and is a version of the file. An empty one may also be gone.
+            // It was published, and is a version of the file. An empty one may also be gone.
             Err(ClientError::Refused(_)) => (holder, saved.version) = (file.inode(), holder),
             set_aside_or_named => drop(set_aside_or_named?),
         }
@@ -417,7 +417,8 @@ impl OpenFiles {
         ending: DraftEnding,
     ) -> StepResult<ContentStamp> {
         let draft = file.draft.as_ref().ok_or(Errno::IO)?;
-        let is_late = ending == DraftEnding::Show && draft.is_shown_late(&self.delegations.recalls);
+        let is_late =
+            ending == DraftEnding::Show && draft.is_published_late(&self.delegations.recalls);
         if is_late && file.attributes.lock().fixed_time().is_none() {
             let touch = mtime_change(NewTime::Now);
             // The next request finds out what is wrong.

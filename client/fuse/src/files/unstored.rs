@@ -113,7 +113,7 @@ async fn write_folder(
     core: &OpenFile,
     content: &mut FileContent,
 ) -> FsResult<()> {
-    let (path, bytes) = (folder.to_owned(), core.unshown().written_bytes());
+    let (path, bytes) = (folder.to_owned(), core.unpublished().written_bytes());
     let target = SpoolFile(Arc::new(
         run_blocking(move || create_folder(path, bytes)).await?,
     ));

@@ -117,7 +117,7 @@ impl MountLocks {
     /// As in NFS version 4, a program cannot go on with a descriptor whose lock has expired. The
     /// writers of the file share its unsaved changes, so they all fail.
     pub(super) async fn lose_locks(self: &Arc<Self>, file: InodeId, ranges: &mut LockedRanges) {
-        (ranges.is_lost, ranges.unshown) = (true, None);
+        (ranges.is_lost, ranges.unpublished) = (true, None);
         self.files.lock_leases.insert(file, LockLease::Expired);
         let holds = |number| ranges.table.held().iter().any(|it| it.handle == number);
         for node in self.files.nodes.nodes_of(file) {
@@ -177,7 +177,7 @@ impl MountLocks {
                     .map(|_| OVERDUE_PAUSE);
                 tokio::time::sleep(pause.unwrap_or(Duration::from_millis(LOCK_RENEW_MS))).await;
                 let mut turn = self.table.lock_file(file).await;
-                let _fails_the_writers = self.show_deferred(file, &mut turn.ranges).await;
+                let _fails_the_writers = self.publish_deferred(file, &mut turn.ranges).await;
                 self.renew_once(file, &mut turn.ranges).await;
             }
         })

@@ -3,8 +3,9 @@
 //! A database locks the same ranges again and again. So the mount keeps a range that a process has
 //! unlocked until the next renewal, the next `close`, or a recall by another host (ADR 128).
 //!
-//! **Invariant:** the shard has granted what the table of a file holds. The mount shows its changes
-//! before it returns an exclusive range, and fetches the current content after it has got a lock.
+//! **Invariant:** the shard has granted what the table of a file holds. The mount publishes its
+//! changes before it returns an exclusive range, and fetches the current content after it has got a
+//! lock.
 //!
 //! **Invariant:** while a renewal is overdue, the mount begins no store that overwrites the file.
 //! Shards do not check locks, so a store that has begun may still complete.
@@ -47,10 +48,10 @@ enum UnusedRanges {
     Return,
 }
 
-/// What becomes of the bytes that the kernel has of a mapping, when the mount shows a file.
+/// What becomes of the bytes that the kernel has of a mapping, when the mount publishes a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MappedBytes {
-    Show,
+    Publish,
     Stay,
 }
 
@@ -282,26 +283,26 @@ impl MountLocks {
         let may_keep = unused == UnusedRanges::Keep && self.may_keep(file, held);
         // A database changes its shared memory under brief locks, while it holds another one.
         let may_defer = may_keep && !next.is_empty();
-        if held.table.releases_bytes(&next) && !planted(MountBug::UnlockBeforeShowing) {
+        if held.table.releases_bytes(&next) && !planted(MountBug::UnlockBeforePublishing) {
             let is_same = |(other, _): &(Arc<FileNode>, _)| other.id == node.id;
             let defers = may_defer
                 && node.pages.lock().may_be_dirty()
-                && held.unshown.as_ref().is_none_or(is_same);
+                && held.unpublished.as_ref().is_none_or(is_same);
             if defers {
-                held.unshown = Some((node.clone(), held.needed()));
+                held.unpublished = Some((node.clone(), held.needed()));
             }
             let mapped = if defers {
                 MappedBytes::Stay
             } else {
-                MappedBytes::Show
+                MappedBytes::Publish
             };
             result = self
-                .show_changes(file, held, node, mapped)
+                .publish_changes(file, held, node, mapped)
                 .await
                 .and(result);
         }
         if !may_defer {
-            result = self.show_deferred(file, held).await.and(result);
+            result = self.publish_deferred(file, held).await.and(result);
         }
         // A store may have taken long.
         let may_keep = may_keep && self.may_keep(file, held);
@@ -333,8 +334,8 @@ impl MountLocks {
         result
     }
 
-    /// Shows other hosts what this mount has written, before it gives up an exclusive lock.
-    async fn show_changes(
+    /// Publishes what this mount has written, before it gives up an exclusive lock.
+    async fn publish_changes(
         self: &Arc<Self>,
         file: InodeId,
         held: &mut LockedRanges,
@@ -344,35 +345,35 @@ impl MountLocks {
         if node.view.lock().lost.is_some() {
             return Ok(());
         }
-        let show = async {
-            if mapped == MappedBytes::Show {
+        let publish = async {
+            if mapped == MappedBytes::Publish {
                 self.files.fetch_dirty_pages(node).await;
             }
             let mut open = node.lock().await?;
             open.core.prepare_unlock();
             self.files.settle_file(node, open).await.map(drop)
         };
-        let shown = Box::pin(self.renew_during(file, held, show)).await;
-        if shown.is_err() && self.files.lock_leases.overdue_lease(file).is_some() {
+        let published = Box::pin(self.renew_during(file, held, publish)).await;
+        if published.is_err() && self.files.lock_leases.overdue_lease(file).is_some() {
             self.lose_locks(file, held).await; // or a later `close` would store the changes
         }
-        shown
+        published
     }
 
-    /// Shows what earlier unlocks have left in the kernel.
-    async fn show_deferred(
+    /// Publishes what earlier unlocks have left in the kernel.
+    async fn publish_deferred(
         self: &Arc<Self>,
         file: InodeId,
         held: &mut LockedRanges,
     ) -> FsResult<()> {
-        let Some((node, _)) = held.unshown.clone() else {
+        let Some((node, _)) = held.unpublished.clone() else {
             return Ok(());
         };
-        let shown = self
-            .show_changes(file, held, &node, MappedBytes::Show)
+        let published = self
+            .publish_changes(file, held, &node, MappedBytes::Publish)
             .await;
-        held.unshown = None;
-        shown
+        held.unpublished = None;
+        published
     }
 
     fn may_keep(&self, file: InodeId, held: &LockedRanges) -> bool {
@@ -385,7 +386,7 @@ impl MountLocks {
     /// Returns the ranges of a file that no process holds.
     async fn return_unused(self: &Arc<Self>, file: InodeId) {
         let mut turn = self.table.lock_file(file).await;
-        let _fails_the_writers = self.show_deferred(file, &mut turn.ranges).await;
+        let _fails_the_writers = self.publish_deferred(file, &mut turn.ranges).await;
         if turn.ranges.granted != turn.ranges.needed() {
             self.renew_once(file, &mut turn.ranges).await;
         }

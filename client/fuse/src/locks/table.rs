@@ -23,8 +23,8 @@ pub(super) struct LockedRanges {
     /// Whether the shard recalls them before it refuses another host. Only then may they be more.
     pub(super) is_recallable: bool,
     /// Set if a process has unlocked ranges, and the kernel may still have what it wrote through a
-    /// mapping of this node. The mount needs these ranges until it has shown those bytes.
-    pub(super) unshown: Option<(Arc<FileNode>, Vec<LockRange>)>,
+    /// mapping of this node. The mount needs these ranges until it has published those bytes.
+    pub(super) unpublished: Option<(Arc<FileNode>, Vec<LockRange>)>,
     /// Runs while the shard has locks of the file.
     pub(super) renewal: Option<AbortOnDropHandle<()>>,
     /// Whether they have expired, so that another host may have had them.
@@ -34,7 +34,7 @@ pub(super) struct LockedRanges {
 impl LockedRanges {
     /// The ranges that the mount cannot return, if its processes have these locks.
     pub(super) fn needed_with(&self, table: &FileLocks) -> Vec<LockRange> {
-        table.ranges_with(self.unshown.as_ref().map_or(&[], |(_, ranges)| ranges))
+        table.ranges_with(self.unpublished.as_ref().map_or(&[], |(_, ranges)| ranges))
     }
 
     pub(super) fn needed(&self) -> Vec<LockRange> {

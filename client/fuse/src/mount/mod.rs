@@ -209,7 +209,7 @@ impl Mount {
 
     /// Unmounts, lazily if it is in use, and waits at most `timeout` for requests under way.
     pub async fn unmount(mut self, timeout: Duration) {
-        // Files that were closed before are being shown after this.
+        // Files that were closed before are being published after this.
         let _ =
             tokio::time::timeout(Duration::from_secs(1), self.fs.mount.kernel.read_queue()).await;
         self.tasks.close();

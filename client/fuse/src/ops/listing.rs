@@ -99,7 +99,7 @@ impl FileSystem {
     }
 
     async fn fetch_page(&self, dir: InodeId, cursor: &mut ListingCursor) -> FsResult<()> {
-        // Taken first: a file that is queued or shown meanwhile is in one of the two.
+        // Taken first: a file that is queued or published meanwhile is in one of the two.
         let new_files = self
             .files
             .nodes

@@ -1,6 +1,6 @@
 //! Changing names: symlink, link, unlink, rename.
 //!
-//! Programs commit a file by giving it another name. So a rename or link first shows what was
+//! Programs commit a file by giving it another name. So a rename or link first publishes what was
 //! written, and then only the cluster changes names. Commits name the inode, so they never depend
 //! on a name.
 

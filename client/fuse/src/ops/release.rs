@@ -1,4 +1,4 @@
-//! Closing and syncing: FLUSH stores, RELEASE shows.
+//! Closing and syncing: FLUSH stores, RELEASE publishes.
 
 use std::sync::Arc;
 

@@ -99,7 +99,7 @@ impl Takeover {
             Ok(file) => file,
             Err(_is_logged) => node.lock().await?,
         };
-        // However long the pause is, the deadline of the draft must not show half a file.
+        // However long the pause is, the deadline of the draft must not publish half a file.
         if let Some(draft) = &file.draft {
             let _expires_anyway = draft.renew_with(DraftEnding::SetAside).await;
         }

@@ -122,7 +122,7 @@ fn writes_below(dir: InodeId) -> Vec<AccessNeed> {
     vec![Directory(dir, Write), AccessNeed::Mode(dir, Search)]
 }
 
-/// The needs of a request that shows new content under a name.
+/// The needs of a request that publishes new content under a name.
 fn to_publish(dir: InodeId, name: &Name, attributes: &NewAttributes) -> Vec<AccessNeed> {
     let (name, new) = (name.clone(), attributes.into());
     let place = AccessNeed::Place(EntryName { dir, name }, Ownership::clone(&new));

@@ -46,7 +46,7 @@ fn set_aside_only_turns_the_draft_into_an_old_version() {
     assert_eq!(old_version.key.name, place.name);
     assert!(
         old_version.key.created < old_version.removed,
-        "it was shown"
+        "it was published"
     );
     world.check_at_rest(std::slice::from_ref(&place));
 

@@ -47,7 +47,7 @@ pub fn save(content: &NewContent, attributes: NewAttributes, terms: DraftTerms) 
     }
 }
 
-/// Saves a draft of a new file in root. Returns the change that shows it.
+/// Saves a draft of a new file in root. Returns the change that publishes it.
 pub async fn save_new(c: &mut Cluster, place: &EntryName) -> EndDraft {
     let content = new_content(c, ROOT).await;
     let save = save(&content, ATTRIBUTES, terms(place.clone(), None));

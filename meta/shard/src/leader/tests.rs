@@ -446,7 +446,7 @@ fn a_client_gets_no_long_lease_during_its_own_change() {
 }
 
 #[test]
-fn a_new_leader_shows_a_closed_file_without_waiting_for_long_leases() {
+fn a_new_leader_publishes_a_closed_file_without_waiting_for_long_leases() {
     let mut b = DraftBench::with_long_lease();
     b.draft = b.bench.inline_content(b"new");
     b.bench.change(unlink_f()).unwrap();

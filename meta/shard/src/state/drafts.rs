@@ -1,4 +1,4 @@
-//! Drafts: transient files that are never destroyed, but shown or set aside (ADR 67).
+//! Drafts: transient files that are never destroyed, but published or set aside (ADR 67).
 //!
 //! **Invariant:** all extents of a draft are certified.
 //!
@@ -111,7 +111,7 @@ impl ShardState<'_> {
     }
 
     /// The content of a file changes. Its drafts were closed before that, so their deadline must
-    /// not show them. An owner that is alive states its terms again.
+    /// not publish them. An owner that is alive states its terms again.
     pub(crate) fn outdate_drafts(&mut self, changed: InodeId) -> OpResult<()> {
         for listed in self.read().drafts(changed)? {
             let mut file = self.read().file(listed.draft)?;
@@ -126,7 +126,7 @@ impl ShardState<'_> {
         Ok(())
     }
 
-    /// Why a draft cannot be shown, if so. The error is a reason that passes.
+    /// Why a draft cannot be published, if so. The error is a reason that passes.
     pub(crate) fn draft_obstacle(
         &self,
         id: InodeId,
@@ -153,7 +153,7 @@ impl ShardState<'_> {
         Ok((!can_move).then_some(Refusal::Unsupported))
     }
 
-    /// Shows a draft or sets it aside.
+    /// Publishes a draft or sets it aside.
     pub(crate) fn end_draft(
         &mut self,
         id: InodeId,
@@ -186,11 +186,11 @@ impl ShardState<'_> {
                 after.attributes.mtime = file.attributes.mtime;
                 after.attributes.ctime = self.now.into();
                 self.clear_set_ids(&mut after.attributes, Some(&file.attributes));
-                let shown = self.replace_content(replaced, &before, after, replacement)?;
+                let published = self.replace_content(replaced, &before, after, replacement)?;
                 self.remove_capabilities(replaced)?;
                 self.note_content_time(replaced);
                 self.outdate_drafts(replaced)?;
-                Ok(shown)
+                Ok(published)
             }
         }
     }

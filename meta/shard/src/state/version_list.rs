@@ -162,6 +162,6 @@ fn is_of(record: &VersionRecord, inode: InodeId) -> bool {
 /// Ignores [`DiscardVersion::since`]: all old versions that it hides are older than the listed
 /// ones.
 fn is_listed(key: &VersionKey, record: &VersionRecord) -> bool {
-    let was_shown = key.created != record.removed;
-    record.kind.is_marker() || (is_discardable(record) && was_shown && !record.collecting)
+    let was_published = key.created != record.removed;
+    record.kind.is_marker() || (is_discardable(record) && was_published && !record.collecting)
 }

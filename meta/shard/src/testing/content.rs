@@ -35,7 +35,7 @@ pub(crate) const fn replace(content: NewContent, place: EntryName, keep: KeepOld
     }
 }
 
-/// Terms of owner 5 for a draft that is shown at its deadline.
+/// Terms of owner 5 for a draft that is published at its deadline.
 pub(crate) const fn terms(place: EntryName, replaces: Option<InodeId>) -> DraftTerms {
     DraftTerms {
         owner: 5,

@@ -33,7 +33,7 @@ pub struct FileName {
 pub enum NameKind {
     /// The path leads to the file.
     Current,
-    /// A mount has saved the file for this path, and will show it.
+    /// A mount has saved the file for this path, and will publish it.
     Draft,
     /// The file is the old version that was removed or replaced at this time.
     Old(Time),

@@ -1,8 +1,9 @@
 //! Drafts: content that is durable, but that other clients do not see yet (ADR 67).
 //!
 //! A mount cannot tell whether a `close` is the last one. So each `close` saves a draft, and the
-//! mount shows it when the kernel releases the file. A client that meets a draft in between waits
-//! until the leader has recalled it: the owner shows it, or answers that it is still open.
+//! mount publishes it when the kernel releases the file. A client that meets a draft in between
+//! waits until the leader has recalled it: the owner publishes it, or answers that it is still
+//! open.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +13,7 @@ use crate::{Attributes, Cookie, FileTime, InodeId, NewAttributes, QuotaRule};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DraftEnding {
-    /// It gets its name, or becomes the content of the file that it replaces.
+    /// It is published: it gets its name, or becomes the content of the file that it replaces.
     Show,
     /// It becomes an old version of its name, which `undelete` brings back.
     SetAside,
@@ -29,15 +30,15 @@ pub struct DraftTerms {
     /// directory is on this shard.
     pub replaces: Option<InodeId>,
     /// What happens if the owner does not renew it for [`DRAFT_MS`](crate::DRAFT_MS). A draft that
-    /// cannot be shown then is set aside.
+    /// cannot be published then is set aside.
     pub at_deadline: DraftEnding,
 }
 
 /// Turns a transient file into a draft, which is never destroyed. From then on, only
 /// `CommitContent` changes its content.
 ///
-/// Checks what could keep the draft from being shown. A new file is refused with `Exists` if its
-/// name is in use. The reservation of another file does not keep it out.
+/// Checks what could keep the draft from being published. A new file is refused with `Exists` if
+/// its name is in use. The reservation of another file does not keep it out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SaveDraft {
     /// The transient file. It keeps its extended attributes and its reserved name.
@@ -98,9 +99,9 @@ impl ChangeRequest for RenewDraft {
     }
 }
 
-/// Shows a draft or sets it aside. Quotas and full disks do not refuse this.
+/// Publishes a draft or sets it aside. Quotas and full disks do not refuse this.
 ///
-/// Showing a new file is refused with `Exists` if its name is in use by now. If the file that it
+/// Publishing a new file is refused with `Exists` if its name is in use by now. If the file that it
 /// replaces is gone, the draft is set aside. The reply has the attributes of the inode that has the
 /// content afterwards. Refused with `NotTransient` or `NotFound` if the draft has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -22,7 +22,7 @@ pub enum LockSpace {
     Record,
     /// The turn to commit. A client takes it after a conflict, so that faster writers cannot starve
     /// it. The shard refuses the commits of other clients with `Locked` meanwhile. A shared turn
-    /// keeps the content as it is, so the shard then also refuses to save or show a replacement.
+    /// keeps the content as it is, so the shard then also refuses to save or publish a replacement.
     Turn,
     /// A mount has the file open. The collector leaves it alone, whatever its retention is.
     Open,

@@ -1,4 +1,4 @@
-//! Shows a draft or sets it aside.
+//! Publishes a draft or sets it aside.
 
 use eggs_proto::shard::{CommittedFile, DraftEnding, EndDraft};
 use eggs_proto::{DRAFT_MS, RECALL_MS, Refusal};

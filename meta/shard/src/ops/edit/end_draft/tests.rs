@@ -42,7 +42,7 @@ fn old_content(bench: &Bench) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn new_file_is_hidden_until_shown() {
+fn new_file_is_hidden_until_published() {
     let mut bench = Bench::new();
     let new = draft(&mut bench, terms(place("a"), None));
     let NewContent { file, cookie, .. } = new;
@@ -68,10 +68,10 @@ fn new_file_is_hidden_until_shown() {
     assert_eq!(owners(&bench, DraftSubject::Name(ROOT, name("a"))), [5]);
     assert_eq!(owners(&bench, DraftSubject::Name(ROOT, name("b"))), [0; 0]);
     assert_eq!(bench.end(&new, Show, None), Err(Refusal::Changed));
-    let shown = bench.end(&new, Show, Some(place("a"))).unwrap();
+    let published = bench.end(&new, Show, Some(place("a"))).unwrap();
     assert_eq!(
         bench.listed("a").unwrap().attributes,
-        Some(shown.attributes)
+        Some(published.attributes)
     );
     assert_eq!(bench.read(file, None).unwrap(), b"second!");
     assert_eq!(bench.versions(ROOT), []);
@@ -91,9 +91,9 @@ fn a_replaced_file_takes_the_content_and_mtime_of_the_draft() {
     assert_eq!(owners(&bench, DraftSubject::Name(ROOT, name("a"))), [5]);
     assert_eq!(owners(&bench, DraftSubject::File(file)), [5]);
     assert_eq!(bench.read(file, None).unwrap(), b"content");
-    let shown = bench.end(&new, Show, None).unwrap().attributes;
+    let published = bench.end(&new, Show, None).unwrap().attributes;
     assert_eq!(
-        (shown.inode, shown.version, shown.mtime),
+        (published.inode, published.version, published.mtime),
         (file, new.file, mtime)
     );
     assert_eq!(bench.read(file, None).unwrap(), b"draft");
@@ -102,7 +102,7 @@ fn a_replaced_file_takes_the_content_and_mtime_of_the_draft() {
 }
 
 #[test]
-fn a_deadline_does_not_show_a_draft_over_a_later_change() {
+fn a_deadline_does_not_publish_a_draft_over_a_later_change() {
     for is_append in [false, true] {
         let mut bench = Bench::new();
         let file = bench.create_file("a");
@@ -150,7 +150,7 @@ fn draft_of_a_removed_file_is_set_aside_or_dropped_if_empty() {
 
 #[test]
 fn the_collector_ends_a_draft_as_its_terms_say() {
-    for (at_deadline, is_taken, is_shown) in [
+    for (at_deadline, is_taken, is_published) in [
         (Show, false, true),
         (Show, true, false),
         (SetAside, false, false),
@@ -174,8 +174,8 @@ fn the_collector_ends_a_draft_as_its_terms_say() {
         bench.wait_ms(DRAFT_MS);
         assert_eq!(bench.destroy(new.file), Ok(1));
         assert_eq!(bench.read(new.file, None).unwrap(), b"draft");
-        assert_eq!(bench.lookup(ROOT, "a") == Ok(new.file), is_shown);
-        assert_eq!(bench.versions(ROOT).is_empty(), is_shown);
+        assert_eq!(bench.lookup(ROOT, "a") == Ok(new.file), is_published);
+        assert_eq!(bench.versions(ROOT).is_empty(), is_published);
     }
 }
 
