@@ -9,7 +9,7 @@ use eggs_proto::{ExtentBlock, ExtentBody, InodeId, PAGE_BYTES};
 use futures::future::try_join_all;
 
 use crate::data_depth::{ByteCheck, DataPlan, WorkCost};
-use crate::idle::settled;
+use crate::idle::wait_until_idle;
 use crate::report::BenchReport;
 
 /// Number of lost disks: the parity of the policy.
@@ -27,7 +27,7 @@ impl DataPlan<'_> {
     ) -> Result<()> {
         let names = self.with_data(file).await?;
         self.read_parity(file).await?;
-        settled(self.cluster).await?; // small files and streams were written
+        wait_until_idle(self.cluster).await?; // small files and streams were written
         let first = names.first().context("no block servers")?;
         self.cluster.eggsrun(&["pause", first])?.ok()?;
         let paused = self.passes(file).await;

@@ -15,7 +15,7 @@ use futures::future::try_join_all;
 use crate::cpu;
 use crate::data_limits::DataLimits;
 use crate::data_writes::beside_a_paused_disk;
-use crate::idle::settled;
+use crate::idle::wait_until_idle;
 use crate::report::BenchReport;
 
 const PIECE: usize = 1 << 20;
@@ -104,7 +104,7 @@ impl DataPlan<'_> {
             return self.small(report).await;
         }
         self.read(file, ByteCheck::EveryByte).await?; // into the page cache
-        settled(self.cluster).await?; // what was written is no part of what reading costs
+        wait_until_idle(self.cluster).await?; // what was written is no part of what reading costs
         let healthy = self.reads(file).await?;
         show("read", gigabytes, &healthy, report);
         let floor = limits.tcp + limits.xxh64;

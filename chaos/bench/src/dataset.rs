@@ -9,7 +9,7 @@ use eggs_proto::{InodeId, Name};
 use futures::future::try_join_all;
 use xxhash_rust::xxh64::xxh64;
 
-use crate::idle::settled;
+use crate::idle::wait_until_idle;
 use crate::metadata::MetadataPlan;
 use crate::progress::telling;
 use crate::report::BenchReport;
@@ -86,7 +86,7 @@ pub async fn fill(
     let memory = cpu::resident_mb(cluster)?;
     report.add("resident memory of all processes", memory, "MB");
     let began = Instant::now();
-    settled(cluster).await?;
+    wait_until_idle(cluster).await?;
     let waited = began.elapsed().as_secs_f64();
     report.add("until the servers were idle", waited, "s");
     let each = (cpu::seconds_of_tables(cluster)? - tables) * 1e6 / files as f64;

@@ -10,7 +10,7 @@ use crate::cpu;
 
 /// Waits until the servers are idle, for at most five minutes. Compactions start after five quiet
 /// seconds, so the servers must be idle for longer.
-pub async fn settled(cluster: &TestCluster) -> Result<()> {
+pub async fn wait_until_idle(cluster: &TestCluster) -> Result<()> {
     const WINDOW: Duration = Duration::from_secs(2);
     const IDLE: f64 = 0.3; // CPU seconds of all servers in a window
     const WINDOWS: u32 = 4;

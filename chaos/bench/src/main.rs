@@ -51,7 +51,7 @@ use tokio::runtime::Runtime;
 use crate::compare::{ComparedCluster, compare};
 use crate::data_depth::{DataParts, DataPlan};
 use crate::dataset::SpreadFiles;
-use crate::idle::settled;
+use crate::idle::wait_until_idle;
 use crate::metadata::{MetaPart, MetadataPlan};
 use crate::report::BenchReport;
 use crate::workloads::BenchDataset;
@@ -306,7 +306,7 @@ async fn at_work_with(
     let mut dataset = other.dataset().await?;
     other.measure(&dataset, report).await?;
     dataset.spread_files = Some(SpreadFiles::make(other, files).await?);
-    settled(other.cluster).await?;
+    wait_until_idle(other.cluster).await?;
     Ok(dataset)
 }
 

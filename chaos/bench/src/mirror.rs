@@ -11,7 +11,7 @@ use eggs_harness::{ClusterOptions, ProgramOutput, SeededContent, TestCluster};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::runtime::Runtime;
 
-use crate::idle::settled;
+use crate::idle::wait_until_idle;
 use crate::progress::telling;
 use crate::report::BenchReport;
 
@@ -148,10 +148,11 @@ impl MirrorBench<'_> {
 
     fn wait_until_idle(&self) -> Result<()> {
         eprintln!("waiting until both clusters are idle");
-        let both = futures::future::try_join(settled(&self.source), settled(&self.target));
+        let both =
+            futures::future::try_join(wait_until_idle(&self.source), wait_until_idle(&self.target));
         // The collector may work for minutes, and does so beside both contenders.
         let waited = (self.runtime).block_on(async { tokio::time::timeout(IDLE_WAIT, both).await });
-        waited.map_or(Ok(()), |settled| settled.map(drop))
+        waited.map_or(Ok(()), |idle| idle.map(drop))
     }
 
     /// Returns the seconds of `snapshot create` and of `mirror`.

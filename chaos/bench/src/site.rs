@@ -16,7 +16,7 @@ use tokio::runtime::Runtime;
 use xxhash_rust::xxh64::xxh64;
 
 use crate::cpu;
-use crate::idle::settled;
+use crate::idle::wait_until_idle;
 use crate::progress::telling;
 use crate::report::BenchReport;
 
@@ -202,7 +202,7 @@ impl<'a> BenchSite<'a> {
         let mut empty = Self::start(self.runtime)?;
         let sites = [&self.cluster, &empty.cluster];
         for cluster in sites {
-            self.runtime.block_on(settled(cluster))?;
+            self.runtime.block_on(wait_until_idle(cluster))?;
         }
         let before = sites.map(cpu::seconds_by_role);
         std::thread::sleep(IDLE_TIME);
@@ -219,7 +219,7 @@ impl<'a> BenchSite<'a> {
         empty.dirs = self.runtime.block_on(dirs)?;
         empty.files = self.files;
         (0..TURNS).try_for_each(|turn| empty.make_picked(turn))?;
-        self.runtime.block_on(settled(&empty.cluster))?;
+        self.runtime.block_on(wait_until_idle(&empty.cluster))?;
         let mut seconds = [[0.0; 2]; 2];
         for turn in 0..TURNS {
             for side in [turn % 2, 1 - turn % 2].map(|it| it as usize) {

@@ -21,7 +21,7 @@ const FILE_BYTES: u64 = 200 << 20;
 const READ_BYTES: u64 = 128 << 10;
 const TURNS: u64 = 3;
 /// Shares and limits have reached all processes after this time.
-const SETTLE: Duration = Duration::from_secs(3);
+const PROPAGATION_DELAY: Duration = Duration::from_secs(3);
 const UNLIMITED: &str = "--requests=none --bandwidth=none";
 const LIMITED: &str = "--requests=1000 --bandwidth=20M";
 const HOSTILE: &str = "limited, stalling, 5,000 silent connections";
@@ -76,7 +76,7 @@ pub fn measure(
                 let _on = other_host.enter();
                 hostile.spawn_tasks(&mut tasks)?;
             }
-            std::thread::sleep(SETTLE);
+            std::thread::sleep(PROPAGATION_DELAY);
             counts.iter().for_each(|count| count.store(0, Relaxed));
             micros.extend(runtime.block_on(latencies(&quiet, Duration::from_secs(seconds)))?);
             *sums = [0, 1].map(|at| sums[at] + counts[at].load(Relaxed));

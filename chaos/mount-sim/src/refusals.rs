@@ -21,7 +21,7 @@ use crate::shard::place;
 use crate::verdict::{MountPromise, count_judged, demand, fail};
 
 /// A mount repeats some refused requests for this long.
-const SETTLE_SECONDS_MAX: u32 = 3600;
+const RETRY_SECONDS_MAX: u32 = 3600;
 /// The value of the bytes that a file has before its trial.
 const EARLIER: u8 = 1;
 /// Each program writes these values, one after the other.
@@ -168,7 +168,7 @@ async fn run_trial(
                 .any(|content| count(content) == program.write_bytes)
         };
         let (mut stored, mut kept) = (Vec::new(), Vec::new());
-        for _second in 0..SETTLE_SECONDS_MAX {
+        for _second in 0..RETRY_SECONDS_MAX {
             sleep_ms(1000).await;
             stored = stored_contents(cluster, name);
             kept.extend(take_kept_contents());

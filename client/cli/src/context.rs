@@ -16,7 +16,7 @@ use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::OutputFormat;
 
 /// Longest wait for data that is being written to the disk cache.
-const CACHE_SETTLES: Duration = Duration::from_secs(1);
+const CACHE_WRITES_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One run of the program. It connects on demand, because some verbs work without a cluster.
 pub(crate) struct CommandSession {
@@ -56,7 +56,7 @@ impl CommandSession {
             client.flush_reads().await;
         }
         if let Some(cache) = self.client.get().and_then(Client::cache) {
-            cache.wait_for_writes(CACHE_SETTLES).await;
+            cache.wait_for_writes(CACHE_WRITES_TIMEOUT).await;
         }
         self.client.get().map(Client::map).unwrap_or_default()
     }

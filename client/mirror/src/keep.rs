@@ -30,13 +30,17 @@ impl KeepPolicy {
         all: &[&'a SnapshotSummary],
         now: Time,
     ) -> Vec<&'a SnapshotSummary> {
-        let mut settled = all.to_vec();
-        settled.retain(|it| now.ms_since(it.arrived) >= self.min_age_ms);
+        let mut old_enough = all.to_vec();
+        old_enough.retain(|it| now.ms_since(it.arrived) >= self.min_age_ms);
         let mut kept = BTreeSet::new();
         // A snapshot that lacks files does not take the place of a whole one.
         for least in [SnapshotCondition::Damaged, SnapshotCondition::Whole] {
-            let mut counted =
-                Vec::from_iter(settled.iter().copied().filter(|it| it.condition >= least));
+            let mut counted = Vec::from_iter(
+                old_enough
+                    .iter()
+                    .copied()
+                    .filter(|it| it.condition >= least),
+            );
             let dates = Vec::from_iter(counted.iter().map(|it| it.identity().date.min(it.arrived)));
             let firsts = self.periods.select_firsts(&dates).into_iter();
             kept.extend(firsts.map(|position| &counted[position].name));
@@ -49,8 +53,8 @@ impl KeepPolicy {
                     .map(|it| &it.name),
             );
         }
-        settled.retain(|it| !kept.contains(&it.name));
-        settled
+        old_enough.retain(|it| !kept.contains(&it.name));
+        old_enough
     }
 }
 

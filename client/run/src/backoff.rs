@@ -3,7 +3,7 @@
 const FIRST_MS: u64 = 200;
 const MAX_MS: u64 = 10_000;
 /// A process that ran this long starts again with the shortest delay.
-const SETTLED_MS: u64 = 30_000;
+const STABLE_UPTIME_MS: u64 = 30_000;
 
 /// Deaths and delays of one process.
 #[derive(Clone, Copy, Debug, Default)]
@@ -20,7 +20,7 @@ impl RestartBackoff {
 
     /// Records a death, and sets the delay until the next start.
     pub fn record_exit(&mut self, now: u64) {
-        if now.saturating_sub(self.started) >= SETTLED_MS {
+        if now.saturating_sub(self.started) >= STABLE_UPTIME_MS {
             self.failures = 0;
         }
         let delay = FIRST_MS
@@ -65,8 +65,8 @@ mod tests {
         }
         assert_eq!(waits, [200, 400, 800, 1600, 3200, 6400, 10_000, 10_000]);
         backoff.record_start(now);
-        backoff.record_exit(now + SETTLED_MS);
-        assert!(backoff.may_start(now + SETTLED_MS + FIRST_MS));
+        backoff.record_exit(now + STABLE_UPTIME_MS);
+        assert!(backoff.may_start(now + STABLE_UPTIME_MS + FIRST_MS));
         assert_eq!(backoff.failures(), 1);
     }
 }

@@ -77,7 +77,7 @@ pub async fn wait_for_cluster(
     loop {
         let round = Instant::now();
         if client.refresh_map().await.is_ok() {
-            parts.disks = settled_disks(&client.map());
+            parts.disks = count_ready_disks(&client.map());
         }
         let map = client.map();
         // Only groups that have reported a leader are asked.
@@ -132,7 +132,7 @@ async fn passing_finding(client: &Client) -> Option<String> {
 }
 
 /// Number of disks that serve, or that a person or the registry has disabled.
-fn settled_disks(map: &ClusterMap) -> usize {
+fn count_ready_disks(map: &ClusterMap) -> usize {
     let disks = map.disks.iter();
     disks.filter(|info| info.state != DiskState::Stale).count()
 }

@@ -117,7 +117,7 @@ impl AgeingSite {
     }
 
     /// Runs rounds until one has nothing to do. Returns what they cost together.
-    fn settle(&self) -> [u64; 3] {
+    fn run_until_idle(&self) -> [u64; 3] {
         let mut sum = [0; 3];
         for _ in 0..4 {
             match self.run_round() {
@@ -143,15 +143,15 @@ fn files_move_at_the_age_of_their_directory_on_each_feature_level() {
             .map(|(name, shard)| site.cluster.mkdir(ROOT, name, shard));
         let write = |name| [hot, slow, inherits].map(|dir| site.cluster.write(dir, name));
         let early = write("early");
-        assert_eq!(site.settle(), [0; 3], "without a policy");
+        assert_eq!(site.run_until_idle(), [0; 3], "without a policy");
         site.set_age(ROOT, Some(HOUR_MS));
         site.set_age(hot, None);
         site.set_age(slow, Some(3 * HOUR_MS));
-        site.settle();
+        site.run_until_idle();
         site.cluster.wait_ms(HOUR_MS);
         let late = write("late");
         let moved = || {
-            site.settle();
+            site.run_until_idle();
             [early, late].map(|files| files.map(|file| site.is_on_hdd(file)))
         };
         assert_eq!(moved(), [[false, false, true], [false; 3]]);
@@ -184,12 +184,12 @@ fn ageing_reads_only_what_is_new_or_due() {
         let due = site.write_files(ROOT, "due", 3);
         site.cluster.wait_ms(HOUR_MS / 2);
         fill("young");
-        site.settle();
+        site.run_until_idle();
 
         site.write_files(ROOT, "new", 1);
         site.write_files(hot, "new", 1);
         site.cluster.wait_ms(HOUR_MS / 2);
-        let cost = site.settle();
+        let cost = site.run_until_idle();
         assert!(due.into_iter().all(|file| site.is_on_hdd(file)));
         cost
     });
@@ -204,13 +204,13 @@ fn a_file_of_another_shard_moves_under_the_policy_of_its_new_directory() {
     site.set_age(archive, Some(HOUR_MS));
     let file = cluster.write(scratch, "f");
     cluster.wait_ms(HOUR_MS);
-    site.settle();
+    site.run_until_idle();
     assert!(!site.is_on_hdd(file));
     cluster.begin_move(scratch, archive, "f");
     cluster.end_transaction();
     let files = vec![(archive, file)];
     cluster.must(file.shard(), WatchFiles { files });
-    site.settle();
+    site.run_until_idle();
     assert!(site.is_on_hdd(file));
 }
 
@@ -227,7 +227,7 @@ fn files_wait_for_room_and_get_another_look_after_a_new_block() {
         assert!(site.try_round().is_some_and(|it| it.contains("with room")));
     }
     set_hard_disks(DiskState::Active);
-    site.settle();
+    site.run_until_idle();
     assert!(site.is_on_hdd(file));
 
     let is_queued = || {
@@ -255,7 +255,7 @@ fn files_wait_for_room_and_get_another_look_after_a_new_block() {
     };
     cluster.must(file.shard(), late);
     assert!(is_queued());
-    site.settle();
+    site.run_until_idle();
     assert!(!is_queued());
 }
 
@@ -265,7 +265,7 @@ fn a_file_that_arrives_at_any_moment_of_a_round_is_not_forgotten() {
         let site = AgeingSite::new();
         site.set_age(ROOT, Some(0));
         site.write_files(ROOT, "first", 1);
-        site.settle();
+        site.run_until_idle();
         site.write_files(ROOT, "second", 1);
         let cluster = &site.cluster;
         let start = cluster.queries.get() + cluster.changes.get();

@@ -23,7 +23,7 @@ pub(crate) enum InodeFact {
     Claim(Claim),
     Present(PresentInode),
     /// Its shard has found it to be a file with the right names.
-    Settled,
+    Verified,
     /// The coordinator has this parent.
     Parent(InodeId),
     /// It is a directory without a pending report.
@@ -37,7 +37,7 @@ pub(crate) enum InodeFact {
 pub(crate) struct InodeFacts {
     pub claims: Vec<Claim>,
     pub present: Option<PresentInode>,
-    is_settled: bool,
+    is_verified: bool,
     parent: Option<InodeId>,
     reported: Option<ReportedTree>,
     known: Vec<TreeReport>,
@@ -50,7 +50,7 @@ impl InodeFacts {
             match fact {
                 InodeFact::Claim(claim) => all.claims.push(claim),
                 InodeFact::Present(present) => all.present = Some(present),
-                InodeFact::Settled => all.is_settled = true,
+                InodeFact::Verified => all.is_verified = true,
                 InodeFact::Parent(parent) => all.parent = Some(parent),
                 InodeFact::Reported(tree) => all.reported = Some(*tree),
                 InodeFact::Known(report) => all.known.push(*report),
@@ -344,7 +344,7 @@ impl Join {
             for claim in owned.into_iter().filter(|claim| claim.is_current()) {
                 self.report_dangling(claim, "", NameEnd::Moved);
             }
-        } else if !owned.is_empty() && facts.is_settled {
+        } else if !owned.is_empty() && facts.is_verified {
             let mut finding =
                 Finding::new(FindingCode::FileWithSeveralNames, format_claims(claims));
             finding.fix = owned.iter().map(|c| end_name(c, NameEnd::Moved)).collect();

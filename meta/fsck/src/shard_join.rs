@@ -49,12 +49,12 @@ impl ShardJoin {
         let mut sorted = self.facts.finish()?;
         while let Some((inode, group)) = sorted.next_group()? {
             let facts = InodeFacts::from_group(group);
-            let is_settled = check_owners(shard, &facts, &mut findings);
+            let is_verified = check_owners(shard, &facts, &mut findings);
             let Some(join) = &mut across else {
                 continue;
             };
-            if is_settled {
-                join.facts.push(inode, InodeFact::Settled)?;
+            if is_verified {
+                join.facts.push(inode, InodeFact::Verified)?;
                 continue;
             }
             let claims = facts.claims.into_iter().map(InodeFact::Claim);

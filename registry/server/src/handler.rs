@@ -49,7 +49,7 @@ pub(crate) fn standing_of(incarnation: &ProcessIncarnation) -> Standing {
         NameBinding::New => Standing::New {
             incarnation: incarnation.id,
         },
-        NameBinding::Settled { founders } => Standing::Settled {
+        NameBinding::Settled { founders } => Standing::Started {
             founders: founders.clone(),
         },
     }

@@ -57,10 +57,10 @@ fn generation_step(own: u64, said: &[Option<Standing>]) -> GenerationStep {
     for standing in said {
         match standing {
             Some(Standing::New { incarnation }) => founders.push(*incarnation),
-            Some(Standing::Settled { founders: others }) if others.contains(&own) => {
+            Some(Standing::Started { founders: others }) if others.contains(&own) => {
                 bootstrapped = true;
             }
-            Some(Standing::Settled { .. }) => return GenerationStep::Ask,
+            Some(Standing::Started { .. }) => return GenerationStep::Ask,
             None => silent = true,
         }
     }
@@ -170,9 +170,9 @@ mod tests {
         Some(Standing::New { incarnation })
     }
 
-    fn settled(founders: &[u64]) -> Option<Standing> {
+    fn started(founders: &[u64]) -> Option<Standing> {
         let founders = founders.to_vec();
-        Some(Standing::Settled { founders })
+        Some(Standing::Started { founders })
     }
 
     #[test]
@@ -183,27 +183,27 @@ mod tests {
             GenerationStep::Found(vec![1, 2])
         );
         // The first process has bootstrapped the registry together with this one.
-        let second = generation_step(OWN, &[settled(&[OWN, 2]), new(2)]);
+        let second = generation_step(OWN, &[started(&[OWN, 2]), new(2)]);
         assert_eq!(second, GenerationStep::Bootstrapped(vec![2]));
-        let last = generation_step(OWN, &[settled(&[OWN, 2]), settled(&[OWN])]);
+        let last = generation_step(OWN, &[started(&[OWN, 2]), started(&[OWN])]);
         assert_eq!(last, GenerationStep::Bootstrapped(vec![]));
         // The silent process may know more.
         assert_eq!(generation_step(OWN, &[new(1), None]), GenerationStep::Wait);
         assert_eq!(
-            generation_step(OWN, &[settled(&[OWN, 2]), None]),
+            generation_step(OWN, &[started(&[OWN, 2]), None]),
             GenerationStep::Wait
         );
         // This directory is new since then, or the registry was bootstrapped without it.
         assert_eq!(
-            generation_step(OWN, &[settled(&[1, 2]), new(2)]),
+            generation_step(OWN, &[started(&[1, 2]), new(2)]),
             GenerationStep::Ask
         );
         assert_eq!(
-            generation_step(OWN, &[settled(&[]), None]),
+            generation_step(OWN, &[started(&[]), None]),
             GenerationStep::Ask
         );
         assert_eq!(
-            generation_step(OWN, &[settled(&[OWN]), settled(&[5])]),
+            generation_step(OWN, &[started(&[OWN]), started(&[5])]),
             GenerationStep::Ask
         );
     }

@@ -64,7 +64,7 @@ impl RaftGroups {
     }
 
     /// Waits until all replicas are up to date, and returns leadership to the preferred processes.
-    pub async fn settle(&self) -> Result<()> {
+    pub async fn restore_leaders(&self) -> Result<()> {
         let begin = Instant::now();
         loop {
             match self.calm().await {
@@ -82,7 +82,9 @@ impl RaftGroups {
                         return Ok(());
                     }
                 }
-                Err(cause) if begin.elapsed() > BOUND => return Err(cause).context("settle"),
+                Err(cause) if begin.elapsed() > BOUND => {
+                    return Err(cause).context("wait for the replicas");
+                }
                 Err(_) => {}
             }
             tokio::time::sleep(10 * POLL).await;

@@ -64,7 +64,7 @@ pub fn run(
             groups: RaftGroups::new(operator, &cluster)?,
             cluster: &cluster,
         };
-        run.groups.settle().await?;
+        run.groups.restore_leaders().await?;
         run.idle(report).await?;
         run.hand_over(plan.transfers, report).await?;
         run.end(ProcessEnd::Stop, plan.stops, report).await?;
@@ -113,7 +113,7 @@ impl FailoverRun<'_> {
             took,
             report,
         );
-        self.groups.settle().await
+        self.groups.restore_leaders().await
     }
 
     /// Ends the process that leads the most groups, several times.
@@ -138,7 +138,7 @@ impl FailoverRun<'_> {
             }
             .push(took);
             restarts.push(restart);
-            self.groups.settle().await?;
+            self.groups.restore_leaders().await?;
         }
         let what = match how {
             ProcessEnd::Kill => "kill -9",

@@ -10,7 +10,7 @@ use super::context::NemesisContext;
 use crate::Random;
 
 /// Time between the registration of a process and the next stop.
-const SETTLE: Duration = Duration::from_millis(1500);
+const PAUSE_BEFORE_STOP: Duration = Duration::from_millis(1500);
 /// Longest wait for that registration. Another fault may keep the process from it.
 const REGISTRATION_MAX: Duration = Duration::from_secs(15);
 
@@ -29,7 +29,7 @@ pub(super) async fn run(context: &NemesisContext, random: &mut Random, end: Inst
         while context.cluster.count_registrations(&name) == before && Instant::now() < limit {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        tokio::time::sleep(SETTLE).await;
+        tokio::time::sleep(PAUSE_BEFORE_STOP).await;
     }
     Ok(())
 }

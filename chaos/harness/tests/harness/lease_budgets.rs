@@ -17,7 +17,7 @@ const QUERY_KINDS: [&str; 7] = [
     "Lookup", "Walk", "Stat", "List", "Extents", "Lease", "GetXattr",
 ];
 /// A directory gets long leases after it has not changed for ten seconds.
-const SETTLING: Duration = Duration::from_secs(11);
+const WAIT_FOR_LONG_LEASES: Duration = Duration::from_secs(11);
 /// The threads of a data loader.
 const LOADERS: usize = 4;
 /// Leases are renewed by time, so a slow machine may cost so many more queries. A fast upload puts
@@ -91,7 +91,7 @@ fn train_from_one_directory(count: usize) -> Result<()> {
     let names = Vec::from_iter((0..count).map(|it| PathBuf::from(format!("{it}.npy"))));
     upload(&cluster, "/data", &names)?;
     cluster.cli(&["snapshot", "create", "/data", "v1"])?.ok()?;
-    std::thread::sleep(SETTLING);
+    std::thread::sleep(WAIT_FOR_LONG_LEASES);
     // A new mount pays a few queries for the path, whatever the number of samples.
     let (all, path) = (count as f64, 30.0);
     for place in ["data", "data/.snapshots/v1"] {
@@ -150,7 +150,7 @@ fn samples_of_many_directories_keep_their_budgets() -> Result<()> {
     let names = (0..20_000).map(|it| PathBuf::from(format!("{}/{it}.jpg", it % 400)));
     let names = Vec::from_iter(names);
     upload(&cluster, "/data", &names)?;
-    std::thread::sleep(SETTLING);
+    std::thread::sleep(WAIT_FOR_LONG_LEASES);
     let (mount, all) = (new_mount(&cluster)?, names.len() as f64);
     let dir = mount.point().join("data");
     demand(&cluster, "first epoch", all, || read_epoch(&dir, &names, 1))?;
@@ -256,7 +256,7 @@ fn a_stat_costs_no_more_on_a_thousand_hosts_than_on_eight() -> Result<()> {
         })?;
         anyhow::Ok(queries as f64 / (STATS * hosts.len()) as f64)
     };
-    std::thread::sleep(SETTLING);
+    std::thread::sleep(WAIT_FOR_LONG_LEASES);
     eventually(Duration::from_secs(300), || {
         let (few, many) = (cost_of_stat(&hosts[..8])?, cost_of_stat(&hosts)?);
         eprintln!("queries for a stat: {few:.2} on 8 hosts, {many:.2} on 1,000");

@@ -4,8 +4,8 @@
 //! recovery continues where an interrupted one stopped.
 
 mod plan;
+mod readiness;
 mod report;
-mod settle;
 mod survivors;
 
 use std::fmt::Display;
@@ -84,7 +84,7 @@ impl QuorumRecovery {
         survivors
             .announce_generation(plan.generation, addresses)
             .await;
-        report.result = Some(self.settle_cluster(&connect.await?, narrate).await?);
+        report.result = Some(self.reconcile_cluster(&connect.await?, narrate).await?);
         report.applied = true;
         let finish = RecoveryStep::Finish(plan.generation);
         survivors.send_step(finish, &plan.lost).await?;
@@ -92,7 +92,7 @@ impl QuorumRecovery {
     }
 
     /// Does all that follows the commit point. Each step is idempotent.
-    async fn settle_cluster(
+    async fn reconcile_cluster(
         &self,
         session: &AdminSession,
         narrate: &dyn Fn(&dyn Display),
@@ -112,7 +112,7 @@ impl QuorumRecovery {
             .survivors
             .announce_generation(plan.generation, block_servers.collect());
         let silent = announced.await;
-        settle::await_leaders(session, plan).await?;
+        readiness::await_leaders(session, plan).await?;
         narrate(&format!("{} groups are rebuilt", plan.groups.len()));
         if !silent.is_empty() {
             let names = show_list(&silent);
@@ -120,7 +120,7 @@ impl QuorumRecovery {
         }
 
         // Each survivor may have stopped at another step of a transaction.
-        settle::await_transactions(session).await?;
+        readiness::await_transactions(session).await?;
         let fsck = fix_until_clean(client).await?;
         // The lost majority may have moved blocks to which a lagging survivor still refers.
         let relink = relink_while_paused(session).await?;

@@ -17,12 +17,13 @@ use crate::error::ClientError;
 /// Time without a change after which a writer extends the deadline of its file.
 pub(super) const KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(120);
 
-/// A transient file. Dropping the last handle aborts it in the background, unless it was settled.
+/// A transient file. Dropping the last handle aborts it in the background, unless it was published
+/// or aborted.
 pub(super) struct TransientFile {
     pub(super) client: Client,
     pub(super) file: InodeId,
     pub(super) cookie: Cookie,
-    settled: AtomicBool,
+    is_disarmed: AtomicBool,
 }
 
 /// A file that will be created together with its first extent.
@@ -98,7 +99,7 @@ impl TransientFile {
             client,
             file,
             cookie,
-            settled: AtomicBool::new(false),
+            is_disarmed: AtomicBool::new(false),
         })
     }
 
@@ -115,7 +116,7 @@ impl TransientFile {
 
     /// Marks the file as published or aborted, so that dropping it does nothing.
     pub(super) fn disarm_abort(&self) {
-        self.settled.store(true, Ordering::Release);
+        self.is_disarmed.store(true, Ordering::Release);
     }
 
     /// Extends the deadline of the file again and again, while its blocks travel.
@@ -145,7 +146,7 @@ impl TransientFile {
 
 impl Drop for TransientFile {
     fn drop(&mut self) {
-        if *self.settled.get_mut() {
+        if *self.is_disarmed.get_mut() {
             return;
         }
         let (client, file, cookie) = (self.client.clone(), self.file, self.cookie);

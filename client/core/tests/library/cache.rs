@@ -23,7 +23,7 @@ async fn with_cache(cluster: &Cluster, cache: ReadCache) -> Client {
         .await
 }
 
-async fn settle(client: &Client) {
+async fn wait_for_cache_writes(client: &Client) {
     let cache = client.cache().unwrap();
     cache.wait_for_writes(Duration::from_secs(20)).await;
 }
@@ -41,7 +41,7 @@ async fn cached_reads_need_no_disks() {
     }
     for (file, bytes) in &files {
         assert!(within(20, get(&first, *file)).await == *bytes);
-        settle(&first).await;
+        wait_for_cache_writes(&first).await;
     }
     drop(first);
     let second = client(&cluster, dir.path()).await;
@@ -71,7 +71,7 @@ async fn small_reads_keep_their_pages_and_a_write_keeps_none() {
         for at in [2_000_100, 1_000_100, 100] {
             let part = reader.read_at(at, 50).await.unwrap();
             assert_eq!(part[..], bytes[at as usize..at as usize + 50]);
-            settle(&client).await;
+            wait_for_cache_writes(&client).await;
         }
     }
     // The requests to disks would include hedged ones.
@@ -85,7 +85,7 @@ async fn read_all(client: &Client, files: &[(InodeId, Vec<u8>)]) {
     for _ in 0..2 {
         for (file, bytes) in files {
             assert!(within(20, get(client, *file)).await == *bytes);
-            settle(client).await;
+            wait_for_cache_writes(client).await;
         }
     }
 }
@@ -149,7 +149,7 @@ async fn another_cluster_with_the_same_numbers_gets_its_own_bytes() {
         let bytes = noise(MIB, seed);
         let file = put(&client, InodeId::ROOT, "f", &bytes).await.inode;
         assert!(within(20, get(&client, file)).await == bytes);
-        settle(&client).await;
+        wait_for_cache_writes(&client).await;
         assert!(within(20, get(&client, file)).await == bytes);
     }
 }

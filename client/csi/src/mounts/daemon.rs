@@ -28,9 +28,10 @@ use crate::host::{CredentialSource, MountTable, StageKey, StagedVolume, await_lo
 /// A daemon that takes longer to start, or to end, is killed.
 const START_MAX: Duration = Duration::from_secs(90);
 const END_MAX: Duration = Duration::from_secs(150);
-/// Longest pause between two starts. A daemon that has run for `SETTLED` is restarted at once.
+/// Longest pause between two starts. A daemon that has run for `STABLE_UPTIME` is restarted at
+/// once.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
-const SETTLED: Duration = Duration::from_secs(10);
+const STABLE_UPTIME: Duration = Duration::from_secs(10);
 /// A child of a dead daemon may keep its standard error open.
 const LAST_LINES_WAIT: Duration = Duration::from_millis(100);
 const NAME_BYTES_MAX: usize = 255;
@@ -110,7 +111,7 @@ impl DaemonSupervisor {
             if self.is_serving() {
                 last_served = Instant::now();
                 self.states.send_replace(DaemonState::Starting);
-                if start.elapsed() > SETTLED {
+                if start.elapsed() > STABLE_UPTIME {
                     pause = Duration::ZERO;
                 }
             } else {

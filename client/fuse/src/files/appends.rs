@@ -30,7 +30,7 @@ impl OpenFiles {
             if !file.core.on_timer(boot_time()) {
                 return Ok(());
             }
-            if self.settle_file(&node, file).await.is_err() {
+            if self.run_due_steps(&node, file).await.is_err() {
                 tokio::time::sleep(10 * APPEND_DELAY).await;
             }
         }

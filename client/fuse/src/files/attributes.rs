@@ -71,7 +71,7 @@ impl OpenFiles {
         // A commit clears these bits, so earlier writes have to arrive before them.
         if sets_privileges && file.core.is_published() && !file.core.is_replacement() {
             file.core.make_durable();
-            file = self.settle_file(node, file).await?;
+            file = self.run_due_steps(node, file).await?;
         }
         self.change_attributes(&file, change).await?;
         node.update_view(&mut file);

@@ -27,7 +27,7 @@ impl DelegatedFiles for OpenFiles {
                 .map(async |node| {
                     let mut file = node.lock().await?;
                     self.leave_delegation(&mut file).await;
-                    let mut file = self.settle_file(&node, file).await?;
+                    let mut file = self.run_due_steps(&node, file).await?;
                     self.guard_directory(&mut file).await;
                     FsResult::Ok(())
                 });

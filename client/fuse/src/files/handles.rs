@@ -162,7 +162,7 @@ impl OpenFiles {
             woken.writes = true;
             self.handles.put_file(number, woken, open.standing);
         }
-        drop(self.settle_file(&open.node, file).await?);
+        drop(self.run_due_steps(&open.node, file).await?);
         self.handles.file(number)
     }
 

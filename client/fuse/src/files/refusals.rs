@@ -38,7 +38,7 @@ impl OpenFiles {
         if writes_through {
             file.core.make_durable();
         }
-        let mut file = self.settle_file(node, file).await?;
+        let mut file = self.run_due_steps(node, file).await?;
         file.core.accept_write();
         self.store_appends_soon(node, &mut file);
         if writes_through {

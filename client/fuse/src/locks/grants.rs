@@ -131,7 +131,7 @@ impl MountLocks {
         }
         self.files.lock_leases.remove(file);
         for node in self.files.nodes.nodes_of(file) {
-            let _is_logged = Box::pin(self.files.settle_after(&node, |_| ())).await;
+            let _is_logged = Box::pin(self.files.run_steps_after(&node, |_| ())).await;
             node.pages.lock().on_foreign_content(None); // they may have bytes that were given up
             self.files.drop_outdated_pages_soon(&node);
         }

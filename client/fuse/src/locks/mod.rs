@@ -106,7 +106,7 @@ impl MountLocks {
         open.check_intact()?;
         drop(
             self.files
-                .settle_after(node, OpenFile::prepare_lock)
+                .run_steps_after(node, OpenFile::prepare_lock)
                 .await?,
         );
         if !self.change_locks(node, request, UnusedRanges::Keep).await? {
@@ -126,7 +126,7 @@ impl MountLocks {
     async fn refresh_after_lock(self: &Arc<Self>, node: &Arc<FileNode>) -> FsResult<()> {
         let file = self
             .files
-            .settle_after(node, OpenFile::request_refresh)
+            .run_steps_after(node, OpenFile::request_refresh)
             .await?;
         if file.core.differs_from_cluster() && !file.keeps_attributes() {
             drop(file);
@@ -233,7 +233,7 @@ impl MountLocks {
                 && open.core.store_writes_of(owner)
             {
                 result = result.and(
-                    Box::pin(self.files.settle_file(&other, open))
+                    Box::pin(self.files.run_due_steps(&other, open))
                         .await
                         .map(drop),
                 );
@@ -351,7 +351,7 @@ impl MountLocks {
             }
             let mut open = node.lock().await?;
             open.core.prepare_unlock();
-            self.files.settle_file(node, open).await.map(drop)
+            self.files.run_due_steps(node, open).await.map(drop)
         };
         let published = Box::pin(self.renew_during(file, held, publish)).await;
         if published.is_err() && self.files.lock_leases.overdue_lease(file).is_some() {

@@ -147,7 +147,7 @@ impl FileSystem {
             } else {
                 file.core.make_durable();
             }
-            self.files.settle_file(node, file).await.map(drop)
+            self.files.run_due_steps(node, file).await.map(drop)
         };
         let truncated = truncated.await;
         self.release(handle).await;

@@ -65,14 +65,14 @@ impl FileSystem {
             return Ok(unrestricted);
         }
         let access = WriteAccess::by_policy(policy, mode, size);
-        let is_settled =
+        let is_decided =
             access.is_some_and(|access| access.fixed_bytes == 0 || mode == WriteMode::Append);
-        if !is_settled && (file.content.seek(&file.core, 0, SeekTarget::Data).await?).is_none() {
+        if !is_decided && (file.content.seek(&file.core, 0, SeekTarget::Data).await?).is_none() {
             return Ok(unrestricted);
         }
         match access {
             Some(_)
-                if !is_settled
+                if !is_decided
                     && mode == WriteMode::ReadWrite
                     && is_edited_in_place(file).await? =>
             {

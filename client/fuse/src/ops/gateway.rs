@@ -69,7 +69,7 @@ impl FileSystem {
                 return;
             }
             file.core.make_durable();
-            let _is_logged = self.files.settle_file(&node, file).await;
+            let _is_logged = self.files.run_due_steps(&node, file).await;
         }
     }
 }

@@ -73,7 +73,7 @@ impl FileSystem {
                 if !file.core.differs_from_cluster() {
                     file.core.request_refresh();
                 }
-                let attributes = self.files.settle_file(&node, file).await?.attributes();
+                let attributes = self.files.run_due_steps(&node, file).await?.attributes();
                 return Ok(SeenAttributes::open(node.id, attributes));
             }
             if is_current {
@@ -96,7 +96,7 @@ impl FileSystem {
             && !file.core.is_within_append(eggs_client::boot_time())
         {
             file.core.make_durable();
-            let _is_for_the_writer = self.files.settle_file(node, file).await;
+            let _is_for_the_writer = self.files.run_due_steps(node, file).await;
         }
     }
 

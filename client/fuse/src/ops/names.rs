@@ -54,7 +54,7 @@ impl FileSystem {
                 return self.link_nameless(&node, file, target).await;
             }
             file.core.make_visible();
-            drop(self.files.settle_file(&node, file).await?);
+            drop(self.files.run_due_steps(&node, file).await?);
         }
         let source = self.mount.names.lock().place_near(id, target.dir).cloned();
         if source.is_none() && self.mount.settings.gateway {
@@ -86,7 +86,7 @@ impl FileSystem {
         file.core.on_link();
         let seen = SeenAttributes::open(
             node.id,
-            self.files.settle_file(node, file).await?.attributes(),
+            self.files.run_due_steps(node, file).await?.attributes(),
         );
         self.mount.names.lock().record_lookup(target, &seen);
         Ok(seen)
@@ -204,7 +204,7 @@ impl FileSystem {
                 file => file?,
             };
             file.core.make_visible();
-            drop(self.files.settle_file(&node, file).await?);
+            drop(self.files.run_due_steps(&node, file).await?);
         }
         Ok(())
     }
@@ -234,7 +234,7 @@ impl FileSystem {
             stream.reserve_name(&guard.name).await?; // it reserves only one name
         }
         file.core.on_unlink();
-        self.files.settle_file(node, file).await.map(drop)
+        self.files.run_due_steps(node, file).await.map(drop)
     }
 
     /// Refuses `.snapshots` and all names below it. The kernel has just looked the name up.

@@ -181,7 +181,7 @@ impl FileSystem {
         }
         if !is_first && !file.core.differs_from_cluster() {
             file.core.request_refresh();
-            file = self.files.settle_file(node, file).await?;
+            file = self.files.run_due_steps(node, file).await?;
         }
         if file.attributes().links == 0 && !file.core.has_writers() {
             return Err(Errno::STALE); // since the lookup, it has become an old version
@@ -208,7 +208,7 @@ impl FileSystem {
         if truncates {
             file = self.resize(who, node, file, NewSize::Replaced).await?;
         }
-        drop(self.files.settle_file(node, file).await?);
+        drop(self.files.run_due_steps(node, file).await?);
         Ok(())
     }
 
@@ -315,8 +315,8 @@ impl FileSystem {
         });
         file.is_retention_locked = terms.is_retention_locked;
         self.add_writer(file, handle, terms.access);
-        let settled = self.files.settle_file(&node, require_loaded(slot)?).await;
-        self.finish_open(handle, settled.map(|_| UNCACHED)).await
+        let stepped = self.files.run_due_steps(&node, require_loaded(slot)?).await;
+        self.finish_open(handle, stepped.map(|_| UNCACHED)).await
     }
 
     /// Creates a file without a name and opens it: `O_TMPFILE`. It follows the policies of `dir`.
@@ -410,7 +410,7 @@ impl FileSystem {
                 return Err(Errno::STALE); // the kernel looks the other file up
             }
             self.add_writer(&mut file, handle, access);
-            Ok(self.files.settle_file(&node, file).await?.attributes())
+            Ok(self.files.run_due_steps(&node, file).await?.attributes())
         };
         let created = created.await;
         drop(delegated);

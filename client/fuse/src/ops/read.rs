@@ -48,7 +48,7 @@ impl FileSystem {
                 let mut file = node.lock().await?;
                 if file.core.has_unsaved_appends() && range.end > file.core.base_size() {
                     file.core.make_durable();
-                    file = self.files.settle_file(node, file).await?;
+                    file = self.files.run_due_steps(node, file).await?;
                 } else if !file.core.differs_from_cluster() {
                     let current = self.stat_inode(file.inode()).await?;
                     self.files.follow_cluster(node, &mut file, current).await?;
@@ -80,7 +80,7 @@ impl FileSystem {
         }
         if file.core.has_unsaved_appends() {
             file.core.make_durable();
-            file = self.files.settle_file(node, file).await?;
+            file = self.files.run_due_steps(node, file).await?;
         }
         self.files.follow_edit(node, &mut file, range.start).await?;
         let bytes = read_within(&mut file, range).await?;

@@ -71,7 +71,7 @@ impl FileSystem {
         if is_exposed && !closer.is_killed && occupant().await.is_ok() {
             file.core.on_lost_name();
         }
-        self.files.settle_file(node, file).await.map(drop)
+        self.files.run_due_steps(node, file).await.map(drop)
     }
 
     /// Makes all that was written durable, and visible to other hosts.
@@ -87,7 +87,7 @@ impl FileSystem {
         if file.core.has_left_delegation() && file.core.is_nameless() {
             return Err(Errno::IO); // it was lost with its delegation
         }
-        drop(self.files.settle_file(node, file).await?);
+        drop(self.files.run_due_steps(node, file).await?);
         self.delegations.drain_directory(dir).await;
         self.files.handles.file(handle).map(drop)
     }
@@ -114,7 +114,7 @@ impl FileSystem {
                 file.closing = Some(gate);
                 // The delegation itself reports a file that it loses.
                 let unreported = file.core.has_left_delegation().then_some(file.place.dir);
-                match self.files.settle_file(node, file).await {
+                match self.files.run_due_steps(node, file).await {
                     Ok(mut file) => {
                         // An open that is under way must not take the old number for the file.
                         let has_moved = crate::kernel::attr::to_inode(node.id) != Ok(file.inode());

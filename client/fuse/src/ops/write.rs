@@ -92,7 +92,7 @@ impl FileSystem {
         let mut file = node.lock().await?;
         file.core.prepare_write(position);
         file.core.prepare_growth(write.handle, position);
-        file = self.files.settle_file(node, file).await?;
+        file = self.files.run_due_steps(node, file).await?;
         let (offset, len) = (file.core.offset_of(position), write.data.len() as u64);
         let range = offset..offset.saturating_add(len);
         self.check_write(node, &mut file, write.handle, position, &range)
@@ -124,7 +124,7 @@ impl FileSystem {
         }
         let position = WritePosition::At(write.offset);
         file.core.prepare_write(position);
-        file = match self.files.settle_file(node, file).await {
+        file = match self.files.run_due_steps(node, file).await {
             Ok(file) => file,
             // The next `close` reports the failure. Only appends cannot wait beside these pages.
             Err(errno) => {
@@ -145,7 +145,7 @@ impl FileSystem {
         )
         .await?;
         file.core.accept_write();
-        self.files.settle_file(node, file).await.map(drop)
+        self.files.run_due_steps(node, file).await.map(drop)
     }
 
     /// Checks size limit, policies and quota now, because few programs check `close`.
@@ -233,7 +233,7 @@ impl FileSystem {
         file.check_retention()?;
         let (known, fixed) = (file.core.size(), file.core.fixed_bytes(handle));
         file.core.prepare_resize(size);
-        file = self.files.settle_file(node, file).await?;
+        file = self.files.run_due_steps(node, file).await?;
         // Another host may have changed the size.
         let current = file.core.size();
         if matches!(new, NewSize::AtLeast { .. }) {
@@ -268,7 +268,7 @@ impl FileSystem {
         let touch = mtime_change(NewTime::Now);
         match self.files.change_attributes(state, touch).await {
             // An identity may truncate a file that it does not own.
-            Ok(()) | Err(Errno::ACCES | Errno::PERM) => self.files.settle_file(node, file).await,
+            Ok(()) | Err(Errno::ACCES | Errno::PERM) => self.files.run_due_steps(node, file).await,
             Err(errno) => Err(errno),
         }
     }
@@ -287,7 +287,7 @@ impl FileSystem {
         let node = &self.files.node_to_change(copy.target).await?;
         let (offset, mut file) = (copy.target_offset, node.lock().await?);
         file.core.prepare_write(WritePosition::At(offset));
-        file = self.files.settle_file(node, file).await?;
+        file = self.files.run_due_steps(node, file).await?;
         let len = copy
             .len
             .min(source.size().saturating_sub(copy.source_offset));

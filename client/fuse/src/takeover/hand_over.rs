@@ -95,7 +95,7 @@ impl Takeover {
             return Ok(file);
         }
         file.core.make_durable();
-        let mut file = match self.files.settle_file(node, file).await {
+        let mut file = match self.files.run_due_steps(node, file).await {
             Ok(file) => file,
             Err(_is_logged) => node.lock().await?,
         };

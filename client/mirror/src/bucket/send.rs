@@ -113,7 +113,7 @@ struct SentEntry {
 
 enum DirectoryState {
     /// It needs no new manifest, or it is lost.
-    Settled(Option<StoredBody>),
+    Finished(Option<StoredBody>),
     Listed(DirectoryManifest),
 }
 
@@ -141,7 +141,7 @@ impl TreeSender<'_> {
         let leave = async |(dir, state): (SentEntry, DirectoryState),
                            below: Vec<(Option<Name>, Option<StoredNode>)>| {
             let body = match state {
-                DirectoryState::Settled(body) => body,
+                DirectoryState::Finished(body) => body,
                 DirectoryState::Listed(mut manifest) => {
                     manifest.extend(below.into_iter().filter_map(|(name, node)| name.zip(node)));
                     self.tolerate(Box::pin(self.store_manifest(manifest)).await, &dir.path)?
@@ -220,7 +220,7 @@ impl TreeSender<'_> {
     /// Stores the files of a directory, and returns its subdirectories.
     async fn store_files(&self, dir: &SentEntry) -> MirrorResult<(DirectoryState, Vec<SentEntry>)> {
         if let Some(Ok(body)) = self.tolerate(self.find_body(dir).await, &dir.path)? {
-            return Ok((DirectoryState::Settled(Some(body)), Vec::new()));
+            return Ok((DirectoryState::Finished(Some(body)), Vec::new()));
         }
         let list_both = async {
             if dir.path.iter().count() > DEPTH_MAX {
@@ -242,7 +242,7 @@ impl TreeSender<'_> {
         };
         let Some((mut old, new)) = self.tolerate(list_both.await, &dir.path)? else {
             return Ok((
-                DirectoryState::Settled(stored_body(&dir.node).cloned()),
+                DirectoryState::Finished(stored_body(&dir.node).cloned()),
                 Vec::new(),
             ));
         };

@@ -461,9 +461,9 @@ impl ClusterRound<'_> {
                 .lost
                 .add_entry(".".as_ref(), "the source does not match its own digest");
         }
-        let is_settled = !again.has_changed && (again.lost.count == 0) == (lost.count == 0);
+        let is_confirmed = !again.has_changed && (again.lost.count == 0) == (lost.count == 0);
         *lost = again.lost;
-        Ok(is_settled.then_some(copy))
+        Ok(is_confirmed.then_some(copy))
     }
 
     /// Brings the directory to its newest snapshot. Returns when a copy was last verified.

@@ -182,7 +182,7 @@ pub enum Standing {
         incarnation: u64,
     },
     /// A replica has run, so it may have voted or acknowledged entries.
-    Settled {
+    Started {
         /// The incarnations of the group's founders. Empty if the process joined later.
         founders: Vec<u64>,
     },

@@ -241,7 +241,7 @@ fn replica_messages_are_pinned() {
             MetaReply::Done,
             MetaReply::Replicas(vec![info]),
             MetaReply::Waits(Wait::Busy),
-            MetaReply::Standing(Standing::Settled { founders: vec![1] }),
+            MetaReply::Standing(Standing::Started { founders: vec![1] }),
             MetaReply::Pinned(vec![PinnedGroup { group, term: 2, index: 3 }]),
             MetaReply::Piece(StatePiece {
                 id: PieceId([7; 32]),
@@ -281,14 +281,14 @@ fn replica_messages_are_pinned() {
         "#]]
     );
     pin!(
-        Standing[New, Settled],
+        Standing[New, Started],
         [
             Standing::New { incarnation: 1 },
-            Standing::Settled { founders: vec![2] },
+            Standing::Started { founders: vec![2] },
         ],
         expect![[r#"
             New 0001
-            Settled 010102
+            Started 010102
         "#]]
     );
     pin!(

@@ -38,7 +38,7 @@ impl Node {
                 }
                 MetaRequest::Standing => {
                     let founders = Vec::new();
-                    Ok(MetaReply::Standing(Standing::Settled { founders }))
+                    Ok(MetaReply::Standing(Standing::Started { founders }))
                 }
                 MetaRequest::Space => Ok(MetaReply::Space(self.space())),
                 // The server around the node answers these.

@@ -129,8 +129,8 @@ fn last_applied_if_quiet(group: &Group, timeout: Duration) -> Option<LogId> {
     let metrics = group.replica.raft.metrics();
     let metrics = metrics.borrow_watched();
     let quiet = heard.is_none_or(|(_, ago)| ago >= timeout);
-    let settled = metrics.last_applied >= metrics.local_committed;
-    metrics.last_applied.filter(|_| quiet && settled)
+    let has_applied_all = metrics.last_applied >= metrics.local_committed;
+    metrics.last_applied.filter(|_| quiet && has_applied_all)
 }
 
 /// Deletes the rows, unless a leader has contacted the replica recently. Returns true if it is

@@ -58,10 +58,10 @@ fn quiesce_request(node: &NodeInner, group: &Group) -> Option<QuiesceRequest> {
     let last_log = metrics.last_applied;
     let leads = metrics.current_leader == Some(node.node.get());
     let members = &metrics.membership_config;
-    let settled = members.log_id() == metrics.committed_membership_config.log_id()
+    let has_stable_members = members.log_id() == metrics.committed_membership_config.log_id()
         && members.membership().get_joint_config().len() == 1;
     let last_log = last_log?;
-    if !leads || !settled || metrics.last_log_index != Some(last_log.index()) {
+    if !leads || !has_stable_members || metrics.last_log_index != Some(last_log.index()) {
         return None;
     }
     let replication = metrics.replication.as_ref()?;

@@ -426,8 +426,8 @@ async fn change_members(world: &World, group: u16, random: &mut StdRng) -> Optio
     let deadline = || (Instant::now() + Duration::from_secs(2)).into_std();
     let fresh = (0..NODES).map(node_id).find(|node| !voters.contains(node));
     let Some(fresh) = fresh else {
-        let settled = leader.change_members(MemberStep::Settle, deadline());
-        return settled.await.ok();
+        let finished = leader.change_members(MemberStep::Settle, deadline());
+        return finished.await.ok();
     };
     let add = leader.change_members(MemberStep::AddLearner(fresh), deadline());
     add.await.ok()?;

@@ -195,7 +195,7 @@ impl ClientConnection {
         let mut ticket = CallGuard {
             connection: self,
             request,
-            settled: false,
+            is_finished: false,
         };
         let frame = OutFrame {
             direction: Direction::Request,
@@ -212,7 +212,7 @@ impl ClientConnection {
         }
         match wait_while_moving(answer, watch, timeout).await {
             Some(outcome) => {
-                ticket.settled = true;
+                ticket.is_finished = true;
                 outcome.map_err(closed)
             }
             None => Err(late(ticket.withdraw_request())),
@@ -378,12 +378,12 @@ impl Drop for CloseOnDrop {
 struct CallGuard<'a> {
     connection: &'a ClientConnection,
     request: u64,
-    settled: bool,
+    is_finished: bool,
 }
 
 impl CallGuard<'_> {
     fn withdraw_request(&mut self) -> Delivery {
-        self.settled = true;
+        self.is_finished = true;
         self.connection.pending.remove_call(self.request);
         if self.connection.queue.withdraw_frame(self.request) {
             Delivery::NotExecuted
@@ -395,7 +395,7 @@ impl CallGuard<'_> {
 
 impl Drop for CallGuard<'_> {
     fn drop(&mut self) {
-        if !self.settled {
+        if !self.is_finished {
             self.withdraw_request();
         }
     }

@@ -145,7 +145,7 @@ fn run(seed: u64, knowledge: Knowledge) -> (usize, usize) {
     let (mut wrong, mut refused) = (0, 0);
     for step in 1..=STEPS {
         forest.act();
-        forest.settle();
+        forest.report_until_idle();
         let quotas = some_quotas(&mut forest);
         let demand = some_demand(&mut forest);
         let dirs = match &demand {
@@ -203,7 +203,7 @@ fn charge_equals_the_growth_of_the_change() {
         let mut forest = Forest::new(seed);
         for _ in 0..STEPS {
             forest.act();
-            forest.settle();
+            forest.report_until_idle();
             let entry = forest.entry();
             let shard = entry.dir.shard();
             let change = ShardChange::from(CreateFile {

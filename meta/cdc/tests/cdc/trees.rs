@@ -184,7 +184,7 @@ impl Forest {
         }
     }
 
-    pub fn settle(&mut self) {
+    pub fn report_until_idle(&mut self) {
         for _ in 0..1000 {
             let mut busy = false;
             for shard in self.shards() {
@@ -235,7 +235,7 @@ impl Forest {
                 let shard = fix.shard();
                 self.world.change(shard, ShardChange::Fix(fix)).unwrap();
             }
-            self.settle();
+            self.report_until_idle();
         }
         panic!("reports stay wrong");
     }
@@ -305,7 +305,7 @@ fn totals_are_exact_after_all_reports() {
                     assert_eq!(forest.wrong_reports(), [], "reports are on their way");
                 }
             }
-            forest.settle();
+            forest.report_until_idle();
             assert_eq!(forest.wrong_reports(), []);
             forest.count(InodeId::ROOT);
             forest.break_reports();
@@ -317,14 +317,14 @@ fn totals_are_exact_after_all_reports() {
 }
 
 #[test]
-fn settled_trees_send_no_reports_and_a_burst_sends_one() {
+fn unchanged_trees_send_no_reports_and_a_burst_sends_one() {
     let mut forest = Forest::new(1);
     let dir = forest
         .world
         .run(mkdir(at(InodeId::ROOT, "d")))
         .unwrap()
         .unwrap();
-    forest.settle();
+    forest.report_until_idle();
     for n in 0..50 {
         let entry = at(dir, &format!("f{n}"));
         forest.world.create_file(&entry).unwrap();
@@ -350,7 +350,7 @@ fn watched_file() -> (Forest, InodeId, EntryName) {
     let file = forest.world.create_file(&at(InodeId::ROOT, "f")).unwrap();
     let moved = rename(at(InodeId::ROOT, "f"), place.clone(), Replace::Never);
     forest.world.run(moved).unwrap();
-    forest.settle();
+    forest.report_until_idle();
     (forest, file, place)
 }
 
@@ -372,9 +372,9 @@ fn directory_keeps_watching_a_file_that_returns_during_the_drop() {
         }
         event = RoundEvent::Changed(forest.world.change(target, change).ok());
     }
-    forest.settle();
+    forest.report_until_idle();
     forest.world.append(file, 7).unwrap();
-    forest.settle();
+    forest.report_until_idle();
     assert_eq!(forest.count(place.dir).current.bytes, 12);
 }
 
@@ -386,7 +386,7 @@ fn a_file_that_moves_often_reports_to_few_directories() {
         let next = at(dir.unwrap().unwrap(), "f");
         let moved = rename(place, next.clone(), Replace::Never);
         forest.world.run(moved).unwrap();
-        forest.settle();
+        forest.report_until_idle();
         place = next;
     }
     forest.world.append(file, 5).unwrap();

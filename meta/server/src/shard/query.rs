@@ -58,7 +58,7 @@ impl ShardService {
             Some(point) => group.read_at(point, look).ok_or_else(being_replaced)??,
             None => group.read_local(look)?,
         };
-        self.settle_query(call, sender, &query, found).await
+        self.finish_query(call, sender, &query, found).await
     }
 
     fn evaluate_query(
@@ -79,7 +79,7 @@ impl ShardService {
     }
 
     /// Returns the answer. After a recall, which only the leader can make, it repeats the read.
-    async fn settle_query(
+    async fn finish_query(
         &self,
         call: &RequestContext<'_>,
         sender: QuerySender,

@@ -111,9 +111,9 @@ fn a_slow_disk_is_set_aside_and_taken_back() {
         "clients and shards have to hear of it"
     );
     assert!(registry.codes().contains(&"DISK_SLOW".to_owned()));
-    let settled = registry.epoch();
+    let reported = registry.epoch();
     rounds(&mut registry, &heartbeats, &[3], 900_000, 5);
-    assert_eq!(registry.epoch(), settled, "nothing new");
+    assert_eq!(registry.epoch(), reported, "nothing new");
     // Half of the limit does not yet count as recovered.
     rounds(&mut registry, &heartbeats, &[3], 130_000, 20);
     assert_eq!(state(&registry, 3), DiskState::NoWrite);

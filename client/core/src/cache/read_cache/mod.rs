@@ -165,12 +165,12 @@ impl ReadCache {
     ///
     /// Programs call this before they exit.
     pub async fn wait_for_writes(&self, limit: Duration) {
-        let settled = async {
+        let all_written = async {
             while self.shared.waiting.load(Ordering::Acquire) > 0 {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         };
-        let _in_time = timeout(limit, settled).await;
+        let _in_time = timeout(limit, all_written).await;
     }
 
     /// Fills the empty `memory` with whole pages, if the cache has all of them. Otherwise it stays

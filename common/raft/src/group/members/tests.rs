@@ -99,8 +99,8 @@ fn one_change_at_a_time_and_an_interrupted_one_is_finished() {
     ] {
         assert_eq!(joint.decide_step(change), Err(ChangeError::Busy));
     }
-    let settled = joint.decide_step(MemberStep::Settle);
-    assert_eq!(settled, Ok(ChangeStep::Vote(nodes(&[0, 1, 3]))));
+    let finished = joint.decide_step(MemberStep::Settle);
+    assert_eq!(finished, Ok(ChangeStep::Vote(nodes(&[0, 1, 3]))));
 }
 
 #[test]

@@ -127,7 +127,7 @@ fn take(world: &mut World, step: FixStep) -> bool {
 }
 
 /// Returns the number of findings that were fixed.
-fn settle(seed: u64) -> usize {
+fn reconcile(seed: u64) -> usize {
     let mut world = survivors(seed);
     let files = world.published_files();
     world.drain();
@@ -154,12 +154,12 @@ fn settle(seed: u64) -> usize {
 #[test]
 fn fixes_reconcile_groups_restored_from_different_times() {
     let seeds = eggs_seeds::SeededTest::Transactions.list_seeds(1..301);
-    let settled: Vec<_> = seeds
+    let results: Vec<_> = seeds
         .into_iter()
-        .map(|seed| (seed, std::panic::catch_unwind(|| settle(seed)).ok()))
+        .map(|seed| (seed, std::panic::catch_unwind(|| reconcile(seed)).ok()))
         .collect();
-    let failed = settled.iter().filter(|(_, fixed)| fixed.is_none());
+    let failed = results.iter().filter(|(_, fixed)| fixed.is_none());
     let failed: Vec<u64> = failed.map(|(seed, _)| *seed).collect();
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
-    assert!(settled.iter().any(|(_, fixed)| *fixed > Some(0)));
+    assert!(results.iter().any(|(_, fixed)| *fixed > Some(0)));
 }

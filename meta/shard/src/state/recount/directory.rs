@@ -146,13 +146,13 @@ impl DirectoryRecount {
     /// The corrected record of a child, or `None` if no name refers to it.
     fn corrected_child(&self, known: &TreeChild) -> Option<TreeChild> {
         let names = known.names_counted_since(self.began);
-        let settled = TreeChild {
+        let corrected = TreeChild {
             current: names.current,
             old: names.old,
             counted: None,
             ..*known
         };
-        settled.is_referenced().then_some(settled)
+        corrected.is_referenced().then_some(corrected)
     }
 }
 
@@ -269,7 +269,7 @@ impl ShardState<'_> {
                         self.count_name(recount, counted, CountChange::More)?;
                     }
                     DirectoryPart::Children => {
-                        self.settle_child(recount, &key, &from_bytes(&value)?)?
+                        self.correct_child(recount, &key, &from_bytes(&value)?)?
                     }
                 }
                 recount.after = key;
@@ -364,7 +364,7 @@ impl ShardState<'_> {
         Ok(())
     }
 
-    fn settle_child(
+    fn correct_child(
         &mut self,
         recount: &mut DirectoryRecount,
         key: &[u8],
@@ -380,13 +380,13 @@ impl ShardState<'_> {
             self.store.delete(keys::TREE_CHILDREN, key);
             return Ok(());
         }
-        let Some(settled) = recount.corrected_child(known) else {
+        let Some(corrected) = recount.corrected_child(known) else {
             self.store.delete(keys::TREE_CHILDREN, key);
             self.store.delete(keys::TREE_WANTED, key);
             return Ok(());
         };
-        recount.children = recount.children.plus(settled.totals_for(child));
-        self.put(keys::TREE_CHILDREN, key, &settled);
+        recount.children = recount.children.plus(corrected.totals_for(child));
+        self.put(keys::TREE_CHILDREN, key, &corrected);
         self.want_file(recount.dir, child);
         Ok(())
     }

@@ -16,19 +16,19 @@ use crate::kernel::errno::{Errno, FsResult};
 
 impl OpenFiles {
     /// Locks a file, tells it of an event, and executes the steps that follow.
-    pub(crate) async fn settle_after(
+    pub(crate) async fn run_steps_after(
         self: &Arc<Self>,
         node: &Arc<FileNode>,
         event: fn(&mut OpenFile),
     ) -> FsResult<LockedFile> {
         let mut file = node.lock().await?;
         event(&mut file.core);
-        self.settle_file(node, file).await
+        self.run_due_steps(node, file).await
     }
 
     /// Executes all steps that are due. If an append takes too long, this fails, and the append
     /// continues in the background with the file locked.
-    pub(crate) async fn settle_file(
+    pub(crate) async fn run_due_steps(
         self: &Arc<Self>,
         node: &Arc<FileNode>,
         mut file: LockedFile,
@@ -44,13 +44,13 @@ impl OpenFiles {
         let mut task = tokio::spawn(eggs_trace::inherit(async move {
             Box::pin(files.run_steps(&stalled, file, first)).await
         }));
-        if let Some(settled) = self
+        if let Some(finished) = self
             .mount
             .client
             .timeout_unless_uploading(WAIT_MAX, &mut task)
             .await
         {
-            return settled.unwrap_or(Err(Errno::IO));
+            return finished.unwrap_or(Err(Errno::IO));
         }
         node.is_stalled.send_replace(true);
         let node = node.clone();
@@ -65,7 +65,7 @@ impl OpenFiles {
     pub(crate) async fn store_all(self: &Arc<Self>) {
         self.delegations.return_delegations().await;
         let stores = self.nodes.all_nodes().into_iter().map(async |node| {
-            let _is_logged = self.settle_after(&node, OpenFile::make_durable).await;
+            let _is_logged = self.run_steps_after(&node, OpenFile::make_durable).await;
             if let Ok(mut file) = node.lock().await
                 && !file.core.is_nameless()
             {
