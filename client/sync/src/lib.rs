@@ -3,7 +3,7 @@
 //! A source is a [`TreeNode`] on a local disk, in a cluster or in a bucket. A target is one of the
 //! first two. Read `directories.rs` first: it has the walk, and `files.rs` has the decisions.
 //!
-//! **Invariant:** a copy keeps what `rsync -aHXS` keeps, or reports what it could not keep.
+//! **Invariant:** a copy keeps what `rsync -aAHXS` keeps, or reports what it could not keep.
 //!
 //! **Invariant:** a file appears whole or not at all, and no content is changed in place.
 //!

@@ -1,5 +1,6 @@
-//! Promise 5: what was deleted can be seen as old versions until the policy ends, and then all of
-//! its blocks disappear; so do those of files that were never finished.
+//! Promises S1, S2 and V2: deleted files and the content of a killed writer are kept as old
+//! versions until their retention ends. Then all their blocks are erased, as are those of files
+//! that were never finished.
 
 use std::fs;
 use std::io::Write as _;

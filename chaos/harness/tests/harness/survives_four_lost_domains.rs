@@ -1,4 +1,4 @@
-//! Promise 1: any four failure domains may be lost: everything reads back, and writing goes on.
+//! Promise D4: after the loss of four failure domains, all files can be read, and writes continue.
 
 use anyhow::Result;
 use eggs_harness::{ClusterOptions, TestCluster, check_files, write_files};

@@ -1,4 +1,4 @@
-//! Promise 3: `kill -9` of any one metadata process, leaders included, during a copy: no error
+//! Promises F1 and D1: if any one metadata process is killed during a copy, even a leader, no error
 //! reaches the application, and a new leader serves soon.
 
 use std::fs;

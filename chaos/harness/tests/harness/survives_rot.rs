@@ -1,4 +1,4 @@
-//! Promise 1: a flipped bit on a disk never reaches a reader.
+//! Promise D3: a flipped bit on a disk never reaches a reader.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Promise T8: each way to copy a tree keeps what `rsync -aHXS` keeps, or says what it could not.
+//! Promise T8: each way to copy a tree keeps what `rsync -aAHXS` keeps, or says what it could not.
 
 use anyhow::{Context as _, Result};
 use eggs_seeds::SeededTest;

@@ -1,5 +1,5 @@
-//! Promises 1 and 2: everything ends at once in the middle of a copy. What was acknowledged is
-//! there, whole; nothing else is there in part.
+//! Promises D1, D2 and V1: all processes end at once in the middle of a copy. Afterwards, each
+//! acknowledged file is whole, and no other file is visible in part.
 
 mod forgotten;
 mod killed;
