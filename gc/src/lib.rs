@@ -9,13 +9,17 @@
 //!    become expired transient files, and their directories are removed.
 //! 4. Erase garbage at the disks, and pass the proofs to the shard.
 //!
-//! Background loops repair blocks that are missing or on lost disks ([`repair`]), repair damage
-//! that clients reported ([`reported`]), and verify every block from time to time ([`scrub`]).
-//! Others even out the disks ([`balance`]) and move old files to HDD ([`ageing`]).
-//! On request, one stores old files as their policies say ([`convert`]).
-//! Another takes and prunes scheduled snapshots ([`scheduler`]).
-//! One more counts the damaged files for the health report ([`census`]).
-//! Operators pause and throttle the others ([`control`]).
+//! Background loops run beside these passes:
+//!
+//! - [`repair`] rebuilds blocks that are missing or on lost disks.
+//! - [`reported`] repairs the damage that clients have reported.
+//! - [`scrub`] verifies every block from time to time.
+//! - [`balance`] evens out how full the disks are.
+//! - [`ageing`] moves old files to HDD.
+//! - [`convert`] rewrites existing files as their policies say, if an operator asks for that.
+//! - [`scheduler`] takes and prunes scheduled snapshots.
+//! - [`census`] counts the damaged files for the health report.
+//! - [`control`] lets operators pause and throttle the other loops.
 //!
 //! **Invariant:** every request may be repeated. So the collector can be killed at any point.
 //!
@@ -24,7 +28,8 @@
 //! **Invariant:** [`planning`] decides what to collect. It is pure, and the shards check each
 //! decision.
 //!
-//! **Invariant:** memory and concurrent requests are bounded. The next pass does the rest.
+//! **Invariant:** memory and concurrent requests are bounded. If a pass reaches a limit, it leaves
+//! the remaining work to the next pass.
 //!
 //! Read `run.rs` first.
 

@@ -1,5 +1,5 @@
-//! Reed-Solomon coding of one stripe: `D` data cells and `P` parity cells, any `D` of which give
-//! all of them back.
+//! Reed-Solomon coding of one stripe, which has `D` data cells and `P` parity cells. Any `D` of
+//! these cells are enough to rebuild the others.
 //!
 //! # The code
 //!
@@ -27,13 +27,13 @@
 //! This is the systematic matrix `V · inverse(V[0..D])` of the Vandermonde matrix `V[r][c] = r^c`
 //! (`0^0 = 1`), `r` in `0..D+P`, `c` in `0..D`, that `reed-solomon-erasure` and its relatives
 //! build. It is not one of ISA-L's own matrices, but ISA-L codes with it when given its
-//! coefficients, and so does anything that can multiply by a constant.
+//! coefficients, and so does any library that can multiply by a constant in this field.
 //!
 //! With `D = 1` the polynomial is a constant: all cells are copies. With `P = 0` there is no
 //! parity.
 //!
-//! **Invariant:** what is written here never changes: blocks on disk depend on it. A test pins
-//! coefficients and parity bytes.
+//! **Invariant:** the code described here never changes, because the blocks on disk depend on it. A
+//! test pins the coefficients and the parity bytes.
 //!
 //! **Invariant:** nothing here panics on any input; buffers are checked before they are used.
 //!

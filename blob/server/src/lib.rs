@@ -1,11 +1,12 @@
-//! `eggsblocks`: serves disks over the network.
+//! `eggsblocks`: the block server. It serves the disks of one host over the network.
 //!
 //! One thread serves the network. Every disk has a few threads of its own, started on demand, so a
 //! slow disk never delays another.
 //!
-//! **Invariant:** memory is bounded. The RPC server limits requests, a budget limits pages in
-//! transit, and each disk has bounded queues. Requests beyond these limits are refused as
-//! overloaded. No disk holds more of the budget than it leaves to the others.
+//! **Invariant:** memory is bounded. The RPC server limits the number of requests, a shared budget
+//! limits the memory for pages in transit, and each disk has bounded queues. The server refuses
+//! requests beyond these limits as overloaded. A disk gets memory only while it holds no more of
+//! the budget than it leaves free, so a slow disk cannot starve the others.
 //!
 //! **Invariant:** no request stops the process.
 //!

@@ -1,21 +1,22 @@
-//! The on-disk format of a disk: one directory, one [`Disk`]. A large block is a
-//! file. Small blocks share files, which are called packs.
+//! Stores the blocks of one [`Disk`], which is a directory. A large block has a file of its own.
+//! Small blocks share files, which are called packs.
 //!
 //! A block file starts with the data, so that the kernel can send it straight from the file. A
 //! checksum per page and a footer follow. `docs/design/formats.md` describes the bytes, and
 //! `format.rs` implements them.
 //!
-//! All calls block, and time is an argument. `blob/server` decides which thread waits for a disk.
+//! All calls are blocking, and the caller passes the time. `blob/server` decides which thread waits
+//! for a disk.
 //!
 //! **Invariant:** the disk proves a write or an erasure only after it is durable.
 //!
-//! **Invariant:** a block file is complete under its final name, even after a crash.
+//! **Invariant:** a block file that has its final name is complete, even after a crash.
 //!
-//! **Invariant:** an erased block cannot be written again. Its capabilities have expired, or a
-//! tombstone refuses them.
+//! **Invariant:** an erased block cannot be written again, because its write capabilities have
+//! expired or a tombstone makes the disk refuse them.
 //!
-//! **Invariant:** after a failed fsync or change, the disk acknowledges no writes until the process
-//! restarts.
+//! **Invariant:** after an fsync or a change of its files has failed, the disk acknowledges no
+//! writes until the process restarts.
 //!
 //! Read `disk.rs` first.
 

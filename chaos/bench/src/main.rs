@@ -1,10 +1,10 @@
 //! `make bench` measures the main figures of a cluster on this machine. `make bench WHAT=meta` and
 //! `make bench WHAT=data` measure metadata and content in depth.
 //!
-//! Wall-clock figures depend on other load. Compare CPU figures, and the limits that the same run
-//! measured.
+//! Wall-clock figures depend on the other load of the machine. So compare CPU times, or compare a
+//! figure with the limits of the machine that the same run has measured.
 //!
-//! **Invariant:** a benchmark measures real processes, and no time makes it fail.
+//! **Invariant:** a benchmark measures real processes, and never fails because a result is slow.
 //!
 //! Read `workloads.rs` first.
 

@@ -1,8 +1,8 @@
 //! Starts clusters of real processes, injects faults, and cleans up.
 //!
-//! [`run_chaos`] runs a [`workload`], whose clients record a [`history`]. A [`nemesis`] injects
-//! faults meanwhile. Then [`check`] judges the history. The program `eggstests` is a command line
-//! for it.
+//! [`run_chaos`] runs a [`workload`], whose clients record a [`history`] of their calls, while a
+//! [`nemesis`] injects faults. Then [`check`] looks for broken promises in that history. The
+//! program `eggstests` starts such runs from the command line.
 //!
 //! **Invariant:** dropping a [`TestCluster`] ends its processes and removes its mount and files,
 //! also after a failed test.

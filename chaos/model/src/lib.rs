@@ -2,10 +2,11 @@
 //!
 //! It consists of ordered maps, without shards, logs, blocks or failures. Tests run the same
 //! operations on the real state machine and on the model. Both must give the same answers and
-//! contain the same files. The machine chooses inode numbers, and tests pass them to the model.
+//! contain the same files. The real state machine chooses the inode numbers, and tests pass them to
+//! the model.
 //!
-//! **Invariant:** a published file is owned by its names, which are all in one directory, or by one
-//! old version.
+//! **Invariant:** a published file is owned either by its names or by one old version. In the
+//! model, all names of a file are in one directory.
 //!
 //! Read `model.rs` first.
 

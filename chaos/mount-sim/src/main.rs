@@ -1,11 +1,13 @@
-//! Mounts and one shard in one thread, from one seed (ADR 104).
+//! Deterministic simulation of mounts and one shard. It runs in one thread, and a seed determines
+//! all its events (ADR 104).
 //!
 //! Each mount is the `FileSystem` of `eggsfuse`, over the client library. The shard is the real
 //! state machine with its leader. The kernel, the programs, the network and the disks are models.
-//! A seed draws one of five kinds of run, each with its own oracle: [`racing`], [`ordered`],
+//! The seed selects one of five kinds of run, each with its own oracle: [`racing`], [`ordered`],
 //! [`delegations`], [`refusals`] and [`neighbours`].
 //!
-//! **Invariant:** the mount is the code that ships, and a seed repeats a whole run.
+//! **Invariant:** the simulated mounts run the production code, and the same seed repeats a run
+//! exactly.
 //!
 //! Read `cluster.rs` first.
 

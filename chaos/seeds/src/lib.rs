@@ -1,10 +1,10 @@
 //! The seeds of all randomized tests.
 //!
-//! They are fixed, unless the variable `EGGS_SEED` shifts them. `make SEED=N` sets it, and
-//! `make test-all` draws a new one for each run.
+//! The seeds are fixed, unless the environment variable `EGGS_SEED` shifts them. `make SEED=N` sets
+//! this variable, and `make test-all` chooses a new value for each run.
 //!
-//! **Invariant:** a seed that has failed is tried in each later run. The fixed seeds never change,
-//! and [`SeededTest::failed_seeds`] lists the others.
+//! **Invariant:** a seed that has failed once is tried in each later run. The fixed seeds never
+//! change, and [`SeededTest::failed_seeds`] lists the shifted seeds that have failed.
 
 use std::ops::Range;
 

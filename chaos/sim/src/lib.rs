@@ -4,7 +4,7 @@
 //! The state machines of shards, coordinator and registry, and the rules of a shard's leader, are
 //! the production code. The replicated log ([`group`]), network, clocks and disks are models.
 //! Clients, the transaction driver and the collector are tasks of a small executor ([`tasks`]). All
-//! events pass one queue ([`world`]).
+//! events go through one queue ([`world`]).
 //!
 //! [`run()`] executes a [`Plan`] of operations and faults, which the seed determines. The
 //! [`oracle`] checks each committed command, each read and each answer. It reports the first

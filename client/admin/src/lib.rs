@@ -5,7 +5,8 @@
 //! dashboard return the same JSON. The library parses no arguments and prints nothing.
 //!
 //! Operations that take many requests need an [`AdminSession`], which also receives their progress.
-//! Besides the errors that it lists, each request can fail with [`AdminError::Cluster`].
+//! Each operation that sends a request can fail with [`AdminError::Cluster`], besides the errors
+//! that its own documentation lists.
 //!
 //! **Invariant:** an operation returns a report, and its caller prints that as text or as JSON.
 //!

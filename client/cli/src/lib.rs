@@ -1,7 +1,8 @@
 //! `eggscli`: the command line of EggsFS.
 //!
-//! `files` and `operate` have one file per verb. A verb owns its arguments, calls the libraries,
-//! and returns a report, which `output` prints as text or as JSON. `args` has the global options.
+//! The modules `files` and `operate` have one file for each subcommand, which the code calls a
+//! *verb*. A verb defines its arguments, calls the libraries, and returns a report. The module
+//! `output` prints that report as text or as JSON, and `args` defines the global options.
 //!
 //! **Invariant:** a verb gets the cluster secret only if it declares a use for it.
 //!

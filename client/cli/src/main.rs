@@ -1,4 +1,4 @@
-//! `eggscli`.
+//! The entry point of `eggscli`. `lib.rs` describes the program.
 
 use std::process::ExitCode;
 

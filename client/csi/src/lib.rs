@@ -1,10 +1,12 @@
-//! A driver for Kubernetes, by [CSI](https://github.com/container-storage-interface/spec).
+//! The [CSI](https://github.com/container-storage-interface/spec) driver, which provides volumes to
+//! Kubernetes.
 //!
 //! A volume is a directory with a quota and an identity of its own. The program has three roles:
 //! `controller` makes volumes, `mounts` runs an `eggsfuse` for each volume on a node, and `node`
 //! answers kubelet. ADR 97 explains the design.
 //!
-//! **Invariant:** Kubernetes may repeat each call, so a repeat has the same result.
+//! **Invariant:** a repeated call has the same result as the first one, because Kubernetes may
+//! repeat any call.
 //!
 //! Read `controller/create_volume.rs` first.
 

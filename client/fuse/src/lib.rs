@@ -1,29 +1,31 @@
-//! `eggsfuse`: EggsFS as a directory of this machine.
+//! `eggsfuse`: the FUSE daemon that mounts EggsFS on this machine.
 //!
 //! Read `file_system.rs` first. A request passes these layers from the top:
 //!
 //! | module | task |
 //! |---|---|
-//! | [`mount`] | puts the file system into the directory tree, or inherits it |
+//! | [`mount`] | mounts the file system, or inherits the mount of an earlier daemon |
 //! | `adapter` | turns FUSE requests into calls of [`FileSystem`] |
 //! | `ops`, `file_system` | one file for each family of system calls; they join the parts below |
 //! | `takeover` | hands open files and locks to the next daemon, and rebuilds them there |
 //! | `locks` | advisory locks between hosts |
 //! | `files` | open files; executes the steps that the crate `eggs-open-file` decides |
-//! | `delegations` | acquired directories with their queued changes, and recalls |
-//! | `context` | what all parts work with |
+//! | `delegations` | delegated directories with their queued changes, and recalls |
+//! | `context` | the state that all modules share |
 //! | `tables`, `ledger` | names, listings and closes; what the next daemon needs after a crash |
-//! | `kernel` | the data types of Linux, and what the mount asks of it |
+//! | `kernel` | the data types of Linux, and the requests of the mount to the kernel |
 //!
 //! `docs/use/mount.md` says what programs see, and `docs/design/life-of-a-file.md` how it works.
 //!
-//! **Invariant:** a module uses only those below it. `layers.rs` tests that.
+//! **Invariant:** a module uses only the modules below it in this table. `layers.rs` tests that.
 //!
-//! **Invariant:** the kernel's pages of a node are of the content that the node has. A reader keeps
-//! its node when another host replaces the file.
+//! **Invariant:** the pages that the kernel has cached for a node belong to the content of that
+//! node. (A node is the kernel's inode for a file.) When another host replaces the file, an open
+//! reader keeps its node, and with it the old content.
 //!
-//! **Invariant:** requests are marked in the order in which the kernel queued them: one thread
-//! reads them, notes what later ones have to wait for, and hands everything else to tasks.
+//! **Invariant:** if a RELEASE publishes a file, each request that the kernel queued after it waits
+//! for that, provided that it touches the same file or directory. To know this order, one thread
+//! reads all requests and notes what later ones have to wait for. It leaves the waiting to tasks.
 
 mod adapter;
 pub mod bugs;

@@ -1,12 +1,13 @@
 //! Copies snapshots to another cluster or to a bucket, and back (ADR 94 and 112).
 //!
-//! A [`Mirror`] joins a [`MirrorSource`] with a [`MirrorTarget`]. Read `mirror.rs` first. `plan.rs`
-//! and `keep.rs` decide what it sends and deletes.
+//! A [`Mirror`] connects a [`MirrorSource`] to a [`MirrorTarget`]. `plan.rs` decides which
+//! snapshots it sends, and `keep.rs` which ones it deletes.
 //!
-//! **Invariant:** a target lists a snapshot as whole only if it has the source's digest.
+//! **Invariant:** a target lists a snapshot as whole only if the copy has the same digest as the
+//! source.
 //!
-//! **Invariant:** the mirror overwrites only what a snapshot has, and deletes only snapshots that
-//! its source knows.
+//! **Invariant:** the mirror overwrites data at the target only if a snapshot preserves that data.
+//! It deletes a snapshot there only if the source knows that snapshot.
 //!
 //! **Invariant:** the mirror keeps no state of its own. It learns from the target where to resume.
 //!

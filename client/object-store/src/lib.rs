@@ -1,8 +1,8 @@
 //! EggsFS as an object store: a key is a path below one directory, an object is a file.
 //!
 //! [`EggsStore`] implements [`object_store::ObjectStore`] for programs that read and write through
-//! that trait, without a mount. Below it [`ObjectTree`] has the same operations in terms of EggsFS;
-//! the S3 server is another skin of it.
+//! that trait, without a mount. It is built on [`ObjectTree`], which offers the same operations
+//! with the types of EggsFS. The S3 server is built on [`ObjectTree`], too.
 //!
 //! ```no_run
 //! # async fn begin(client: eggs_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -25,18 +25,19 @@
 //! |---|---|
 //! | key `a/b/c` | file `c` in the directory `a/b`; missing directories are made |
 //! | key `a/b/`, which only S3 has | the directory `a/b` |
-//! | prefix | directory; one that arose on the way to a key goes away with its last entry |
-//! | ETag and version | inode and size: only an empty inode can get other content |
+//! | prefix | directory; if it was made only to hold a key, it is removed with its last entry |
+//! | ETag and version | inode and size, because only an empty inode can get other content |
 //! | attributes | extended attributes, see [`ObjectProperties`] |
 //! | old versions | those of the name, kept as the directory's policy says |
 //!
-//! A symlink that stays within the tree reads and lists as its target. A write or a deletion acts
-//! on the link itself. Other symlinks and special files are no objects, so a program cannot leave
-//! its tree.
+//! If the target of a symlink is within the tree, reads and listings return that target. A write or
+//! a deletion acts on the symlink itself. Other symlinks and special files are not objects, so a
+//! program cannot leave its tree.
 //!
 //! **Invariant:** an object becomes visible whole, under its key, or not at all.
 //!
-//! **Invariant:** of all clients that create a key, or replace the same version of it, one wins.
+//! **Invariant:** if several clients try to create the same key, or to replace the same version of
+//! it, only one succeeds.
 //!
 //! # Errors
 //!

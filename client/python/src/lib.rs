@@ -1,10 +1,11 @@
-//! `eggsfs._native`: files of a cluster for Python. A thin skin over [`eggs_client::blocking`];
-//! paths are bytes, and what a Python programmer expects of a file or a directory is made of it in
-//! `python/eggsfs/`.
+//! `eggsfs._native`: the native module of the Python package, a thin wrapper around
+//! [`eggs_client::blocking`].
 //!
-//! No call holds the interpreter lock while it waits or copies.
+//! Paths are bytes here. The Python code in `python/eggsfs/` builds the usual interfaces for files
+//! and directories on top of this module.
 //!
-//! **Invariant:** a call that waits for the cluster releases the lock of the interpreter.
+//! **Invariant:** a call releases the global interpreter lock while it waits for the cluster or
+//! copies data.
 //!
 //! Read `session.rs` first.
 

@@ -1,8 +1,8 @@
 //! `eggss3`: an S3 server over a directory of EggsFS.
 //!
-//! Buckets are directories, objects are files: `docs/use/s3.md` says what maps to what. Signatures,
-//! XML and routing are those of the crate `s3s`; what is done to the tree is in
-//! `eggs-object-store`.
+//! Buckets are directories, and objects are files. `docs/use/s3.md` describes the mapping. The
+//! crate `s3s` handles signatures, XML and routing, and `eggs-object-store` reads and changes the
+//! tree.
 //!
 //! **Invariant:** the cluster stores all objects and uploads, so any server can take any request.
 //!

@@ -1,15 +1,19 @@
-//! Makes one tree equal to another: for `put`, `get`, `cp`, restores, clones and mirrors (ADR 111).
+//! Makes one tree equal to another. `put`, `get`, `cp`, restores, clones and mirrors all use this
+//! crate (ADR 111).
 //!
-//! A source is a [`TreeNode`] on a local disk, in a cluster or in a bucket. A target is one of the
-//! first two. Read `directories.rs` first: it has the walk, and `files.rs` has the decisions.
+//! A source is a [`TreeNode`] on a local disk, in a cluster or in a bucket. A target is on a local
+//! disk or in a cluster. Read `directories.rs` first, which walks the trees. `files.rs` decides
+//! what to do with each file.
 //!
 //! **Invariant:** a copy keeps what `rsync -aAHXS` keeps, or reports what it could not keep.
 //!
 //! **Invariant:** a file appears whole or not at all, and no content is changed in place.
 //!
-//! **Invariant:** an entry is removed only after its source directory was listed without an error.
+//! **Invariant:** a copy removes an entry from the target only after it has listed the source
+//! directory without an error.
 //!
-//! **Invariant:** a copy narrows rights first and widens them last (ADR 124).
+//! **Invariant:** a copy takes permissions away from a directory before it changes anything below
+//! it, and grants new permissions last (ADR 124).
 
 mod batches;
 mod changes;

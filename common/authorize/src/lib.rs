@@ -1,4 +1,5 @@
-//! Decides whether a request is permitted, by rules that a directory passes on to its tree.
+//! Decides whether a request is permitted by the rules that its directory inherits from its
+//! ancestors.
 //!
 //! The ancestors of a directory are on other shards, so no state machine can check these rules. The
 //! leader checks them before it proposes a change, and briefly caches what other shards answer.
@@ -10,7 +11,8 @@
 //! | the settings of a directory that is removed | [`check_removal`] | the client has to retry |
 //! | quotas | [`QuotaWatch`] | the change is accepted |
 //!
-//! **Invariant:** a request is never permitted because a rule could not be fetched.
+//! **Invariant:** if the leader cannot fetch a rule, it does not permit the request. Quotas are the
+//! only exception.
 //!
 //! Read `access/needs.rs` first.
 

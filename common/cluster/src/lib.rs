@@ -1,4 +1,4 @@
-//! How any process asks any Raft group of a cluster.
+//! Sends requests from any process to any Raft group of a cluster.
 //!
 //! [`ClusterClient`] sends a request to a group until the group decides or a deadline passes. It
 //! remembers leaders, follows hints to new ones, and keeps the cluster map current. Clients and

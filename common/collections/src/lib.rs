@@ -1,7 +1,8 @@
 //! Collections that hold many records in little memory (ADR 134).
 //!
-//! [`MergeSort`] sorts in temporary files, which the caller provides. [`PackedMap`] keeps the idle
-//! entries of a table as differences between neighbours.
+//! [`MergeSort`] sorts records in temporary files, which the caller provides. [`PackedMap`] holds
+//! the entries of a table that are not in use. It saves memory by delta encoding: it stores only
+//! how each entry differs from the one before.
 
 mod merge_sort;
 mod packed_list;

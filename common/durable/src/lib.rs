@@ -5,7 +5,7 @@
 //! together, but none guarantees it, see
 //! [fsync(2)](https://man7.org/linux/man-pages/man2/fsync.2.html).
 //!
-//! All calls block. Async code has to run them where blocking is allowed.
+//! All calls are blocking. Async code has to run them where blocking is allowed.
 //!
 //! **Invariant:** after a power cut, a replaced file has all of its old or all of its new bytes.
 //!

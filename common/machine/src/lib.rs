@@ -1,11 +1,11 @@
 //! Replicated state machines and the stores of their state.
 //!
-//! The same machine code runs over [`MemoryStore`] in tests and over RocksDB in production. Both
+//! The same state machine runs over [`MemoryStore`] in tests and over RocksDB in production. Both
 //! implement [`StoreRead`]. [`apply_entry`] drives the machine and adds what every group needs:
 //!
 //! - clocks for dates, deadlines and order,
 //! - the original reply for a retry,
-//! - refusals without side effects.
+//! - the guarantee that a refused command has no side effects.
 //!
 //! **Invariant:** the next state depends only on the last state and the log entry.
 //!

@@ -3,7 +3,7 @@
 //! **Invariant:** every metric is declared in a [`metric_table!`]. A malformed name fails the first
 //! test that registers its table.
 //!
-//! **Invariant:** no label is a path, an inode or a client.
+//! **Invariant:** no label of a metric is a path, an inode or a client.
 //!
 //! Read `program.rs` first.
 

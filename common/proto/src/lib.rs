@@ -1,7 +1,7 @@
-//! The contract: identifiers, time, limits, errors, messages and framing.
+//! The protocol of EggsFS: identifiers, time, limits, errors, messages and framing.
 //!
-//! Pure: no I/O, no clock, no randomness. Everything that crosses a process boundary or is
-//! understood by more than one crate is defined here, once.
+//! This crate has no I/O, no clock and no randomness. It holds the only definition of each type
+//! that crosses a process boundary, or that several crates have to understand.
 //!
 //! **Invariant:** an encoding changes only with the version of the protocol: see `tests/golden`.
 //!

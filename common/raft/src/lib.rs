@@ -2,9 +2,9 @@
 //! and one channel per peer.
 //!
 //! A [`Node`] hosts this process's replica of every [`GroupSpec`]. A server proposes commands and
-//! reads through a [`Group`]. [openraft](https://docs.rs/openraft) is the consensus,
-//! [RocksDB](https://rocksdb.org) the storage. Neither appears in the API, so programs do not
-//! compile their generics again.
+//! reads through a [`Group`]. [openraft](https://docs.rs/openraft) provides consensus, and
+//! [RocksDB](https://rocksdb.org) provides storage. Neither appears in the API, so the crates that
+//! use this one do not compile their generic code again.
 //!
 //! Read `group/mod.rs` first. These are the layers, from the top:
 //!

@@ -41,9 +41,9 @@
 //! ```
 //!
 //! **Invariant:** each connection begins with mutual TLS. A client sends a request only to a
-//! server whose certificate has the role for it.
+//! server whose certificate has the role that serves this kind of request.
 //!
-//! **Invariant:** the server fills memory with a request only after it has checked the header
+//! **Invariant:** the server reads a request into memory only after it has checked the header
 //! and charged those bytes to [`ServerLimits::payload_bytes_in_flight`].
 //!
 //! **Invariant:** the server did not execute a request whose error has [`Delivery::NotExecuted`].

@@ -6,7 +6,8 @@
 //!
 //! A *traced* request also has [`tracing`] spans, one for each [step](OpenStep). A request is
 //! traced with `eggscli --trace`, or if the OpenTelemetry sampler selects it (feature `otlp`).
-//! Servers send their steps with the answer. Other requests have no spans and pay only for the id.
+//! Servers send their steps with the answer. A request that is not traced has no spans, so its only
+//! overhead is the id.
 //!
 //! ```
 //! eggs_trace::install_span_layer("teapot");
@@ -15,7 +16,7 @@
 //! assert_eq!(recorder.steps()[0].name, "boil water");
 //! ```
 //!
-//! **Invariant:** steps and log lines are limited, whatever other processes send.
+//! **Invariant:** the steps and log lines of a request are bounded, whatever other processes send.
 //!
 //! Read `context.rs` first.
 

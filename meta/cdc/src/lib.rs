@@ -6,8 +6,9 @@
 //! entry moves the transaction on. [`TransactionDriver`] decides this order, and
 //! [`DrivenTransactions`] which transactions need a driver.
 //!
-//! Where the next step depends only on a success, the leader sends it at once, and reports only
-//! that one. A new leader repeats both steps, and gets the same replies.
+//! If the next step depends only on the success of the current one, the leader saves a log entry:
+//! it sends the next step at once, and logs only the reply to that second step. If the leader
+//! changes in between, the new one repeats both steps and gets the same replies.
 //!
 //! The state holds everything about a transaction. So a new leader continues where the old one
 //! stopped.
@@ -17,8 +18,9 @@
 //! outcome. Before it, a refusal rolls the transaction back. After it, the transaction only goes
 //! forward.
 //!
-//! A hard link waits for a locked name on the shard of its file only for a short time, because it
-//! does not lock that name itself.
+//! A transaction that makes a hard link does not lock the old name if that name is on the shard of
+//! the file. If another transaction has locked it, the wait is outside the global order and could
+//! deadlock, so it has a short time limit.
 //!
 //! Creating a directory needs no lock, because a single shard decides when it attaches the
 //! directory.
@@ -26,17 +28,19 @@
 //! **Invariant:** no transaction waits for a name while it holds a lock on a later name in the
 //! global order. So transactions cannot deadlock.
 //!
-//! **Invariant:** `parents` holds each directory that has a name. A directory moves only if it is
-//! no ancestor of its new parent. Check and move are one log entry.
+//! **Invariant:** the table `parents` holds each directory that has a name. A directory moves only
+//! if it is not an ancestor of its new parent. One log entry both checks this and records the move.
 //!
-//! **Invariant:** the leader sends a step with the same request id until it gets a definite reply.
-//! `Locked` is a definite reply, and the next attempt gets a new request id. That id follows from
-//! the log and from the shards' earlier replies, which they remember.
+//! **Invariant:** the leader repeats a step with the same request id until it gets a definite
+//! reply. `Locked` counts as a definite reply, so the next attempt gets a new request id. Each
+//! leader derives the same id, from the log and from the earlier replies, which the shards
+//! remember.
 //!
-//! So when a transaction ends, its shards have answered and remember each of its requests. A late
-//! copy has no effect.
+//! So when a transaction ends, the shards have answered each of its requests and remember the
+//! replies. A duplicate of a request that arrives late has no effect.
 //!
-//! **Invariant:** a finished transaction leaves only its outcome, for [`eggs_proto::REPLY_MS`].
+//! **Invariant:** the state keeps only the outcome of a finished transaction, and only for
+//! [`eggs_proto::REPLY_MS`].
 //!
 //! Read `machine.rs` first.
 

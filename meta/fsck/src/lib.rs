@@ -4,14 +4,14 @@
 //! `meta/cdc/src/invariants.rs`). They also list names, inodes, locks and parents. This crate joins
 //! these lists: first within one shard ([`ShardJoin`]), then across the cluster ([`Join`]).
 //!
-//! The pages of a cluster in use come from different moments. So a join only finds *suspects*. It
-//! skips inodes of running transactions. A suspect is confirmed if several runs find exactly the
-//! same evidence ([`Suspects`]). The evidence contains creation times and the old versions that a
-//! rename leaves, so each rename changes it.
+//! While a cluster is in use, its pages are read at different moments. So a join only finds
+//! *suspects*. It skips inodes of running transactions. A suspect is confirmed if several runs find
+//! exactly the same evidence ([`Suspects`]). The evidence contains creation times and the old
+//! versions that a rename leaves, so each rename changes it.
 //!
-//! **Invariant:** runs on a sound cluster never confirm a suspect, even while it is in use. There
-//! is one exception: a file is renamed between all runs, and the collector removes each of its
-//! old versions at once.
+//! **Invariant:** if a cluster is consistent, fsck confirms no suspect, even while clients work.
+//! There is one exception: a file is renamed between all runs, and the collector removes each of
+//! its old versions at once.
 //!
 //! The joins merge sorted streams (ADR 91), so only the findings have to fit into memory. The crate
 //! opens nothing itself: `eggs-client` fetches the pages, and provides the [`ScratchSpace`].

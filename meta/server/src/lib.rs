@@ -5,11 +5,12 @@
 //! requests, replicates commands with Raft, and sends the replies. [`start_shard`] and
 //! [`start_cdc`] start the servers.
 //!
-//! **Invariant:** each request gets a reply. Bytes that do not decode have no other effect.
+//! **Invariant:** each request gets a reply. A request that cannot be decoded has no effect besides
+//! that reply.
 //!
-//! **Invariant:** refusals of changes go through the log, so a retry gets the same refusal.
-//! Exception: a full metadata disk refuses clients without logging
-//! ([`eggs_shard::leader::admit`]).
+//! **Invariant:** the refusal of a change goes through the Raft log, so a retry gets the same
+//! refusal. The exception is a full metadata disk: the leader then refuses clients without a log
+//! entry ([`eggs_shard::leader::admit`]).
 //!
 //! Read `shard/service.rs` first.
 

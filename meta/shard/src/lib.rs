@@ -3,15 +3,16 @@
 //! A shard owns inodes, the dentries of its directories, the extents of its files and the garbage
 //! that they leave. A change takes three steps:
 //!
-//! 1. The leader calls [`prepare()`]. It decides what replicas could not decide alike: cookies,
-//!    disks, and whether proofs are genuine. The result is a [`ShardCommand`].
+//! 1. The leader calls [`prepare()`]. It makes the decisions on which replicas could differ: it
+//!    chooses cookies and disks, and verifies proofs. The result is a [`ShardCommand`].
 //! 2. Raft replicates the command, and [`ShardMachine`] applies it on each replica.
 //! 3. The leader calls [`finish()`], which signs the write capabilities in the reply.
 //!
 //! [`query()`] answers reads.
 //!
-//! **Invariant:** exactly one dentry or old version owns each published file or symlink.
-//! That dentry may be on another shard. Without one, the file stays only while snapshots hold it.
+//! **Invariant:** each published file or symlink is owned by a dentry or an old version, which may
+//! be on another shard. With hard links, it can have several owners (`state/links.rs`). A file
+//! without an owner stays only while snapshots hold it.
 //!
 //! **Invariant:** a block is either in an extent of a file or in the garbage. It leaves the garbage
 //! once a disk has proved its erasure.

@@ -1,9 +1,9 @@
 //! The part of the dashboard behind the sign-in: files, deleted files, policies, quotas, disks and
 //! background work.
 //!
-//! The dashboard is a client of the cluster. It has no state but running jobs, so every registry
-//! process can serve it. JSON under `/api/v1/dashboard/`, used by the page in
-//! `registry/server/web`.
+//! The dashboard is a client of the cluster. Its only state is the jobs that it is running, so
+//! every registry process can serve it. This crate serves JSON under `/api/v1/dashboard/`, and the
+//! page in `registry/server/web` displays that.
 //!
 //! **Invariant:** without a valid session, a request can only ask the registry about a token.
 //!

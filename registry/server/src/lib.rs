@@ -1,12 +1,16 @@
 //! `eggsshuckle`: one replica of the registry, with the dashboard.
 //!
-//! The leader answers requests of the wire protocol under its lease; followers forward them. The
-//! leader collects heartbeats in memory and proposes them together, once a second or soon after a
-//! change. Every replica serves HTTP from the state that it has applied, and shows its age.
+//! The leader answers the requests of the wire protocol while it holds its lease, and followers
+//! forward these requests to it. The leader collects heartbeats in memory and proposes them
+//! together, once a second or soon after a change. Every replica serves HTTP from the state that it
+//! has applied.
 //!
-//! **Invariant:** replies of the wire protocol are linearizable. HTTP may show old state, together
-//! with its age.
-//! **Invariant:** only connections with a server's credentials receive keys of disks.
+//! **Invariant:** replies of the wire protocol are linearizable. HTTP may show an old state, but
+//! then also shows how old it is.
+//!
+//! **Invariant:** the registry sends the keys of disks only to peers that have the credentials of a
+//! server.
+//!
 //! **Invariant:** no request of either protocol stops the process.
 //!
 //! Read `operation.rs` first.

@@ -4,20 +4,25 @@
 //! one [`Observation`] per second. Through it, every replica knows when each process and disk last
 //! reported, how full the disks are, and which process leads each group.
 //!
-//! Silence is counted in *observed time*: milliseconds on the leader's monotonic clock during which
-//! that leader accepted heartbeats. An outage of the registry, a new leader or a jump of a wall
-//! clock therefore makes no process stale.
+//! The registry measures how long a process has been silent in *observed time*: the milliseconds on
+//! the leader's monotonic clock during which that leader accepted heartbeats. So an outage of the
+//! registry, a new leader or a jump of a wall clock makes no process stale.
 //!
-//! The state that an operator sets and the state that the registry observes are stored apart.
-//! Clients see the state that follows from both, see [`DiskStanding::effective_state`].
+//! For each disk, the registry stores both the state that an operator has set and the state that it
+//! observes. Clients see the combination of the two: [`DiskStanding::effective_state`].
 //!
 //! **Invariant:** the epoch never decreases. It grows with every change that clients act upon. A
-//! heartbeat without news leaves it unchanged.
-//! **Invariant:** the registry fences disks with I/O errors only while every recently written file
-//! stays readable ([`ClassNeeds`]), or in a single failure domain. Silence has no such limit: it
-//! is a fact, not a decision.
-//! **Invariant:** slow disks are set aside last. They count against the same limit, and enough
-//! failure domains for a write always remain.
+//! heartbeat that reports no such change leaves it as it is.
+//!
+//! **Invariant:** the registry fences a disk with I/O errors only if every recently written file
+//! stays readable ([`ClassNeeds`]), or if no more than one failure domain is then without a
+//! writable disk. This limit does not apply to silent disks, because the registry only observes
+//! their loss.
+//!
+//! **Invariant:** the registry takes slow disks out of use only after it has counted the failed and
+//! silent ones. Slow disks count against the same limit, and enough failure domains for a write
+//! always remain.
+//!
 //! **Invariant:** keys of disks have a table of their own and are never part of a
 //! [`eggs_proto::ClusterMap`].
 //!
