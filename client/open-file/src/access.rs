@@ -1,5 +1,7 @@
-//! What the policy `edit` lets a handle do. It is decided in `open`, so that a refused program has
-//! changed nothing and a commit never fails because of the policy.
+//! What the policy `edit` lets a handle do.
+//!
+//! The mount decides this in `open`. So a program that is refused has changed nothing yet, and a
+//! commit never fails because of the policy.
 
 use eggs_proto::EditPolicy;
 use serde::{Deserialize, Serialize};
@@ -19,14 +21,14 @@ pub enum WriteMode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteAccess {
     pub mode: WriteMode,
-    /// The policy of the file's directory at that time.
+    /// The policy that the file's directory had when the handle was opened.
     pub policy: EditPolicy,
-    /// It may not change stored bytes before this offset, until the file is truncated to nothing.
+    /// The handle may not change stored bytes before this offset, unless the file is emptied first.
     pub fixed_bytes: u64,
 }
 
 impl WriteAccess {
-    /// The rights to a file that has no stored byte, or that the open truncates.
+    /// The rights of a handle if the file has no stored byte, or if the `open` truncates it.
     pub const fn unrestricted(policy: EditPolicy, mode: WriteMode) -> Self {
         Self {
             mode,
@@ -35,7 +37,8 @@ impl WriteAccess {
         }
     }
 
-    /// The rights to a file with `size` bytes of content. `None` if the open fails with `EROFS`.
+    /// The rights of a handle if the file has `size` bytes. `None` if the `open` has to fail with
+    /// `EROFS`.
     pub const fn by_policy(policy: EditPolicy, mode: WriteMode, size: u64) -> Option<Self> {
         let fixed_bytes = match (policy, mode) {
             (EditPolicy::On, _) => 0,
@@ -50,14 +53,14 @@ impl WriteAccess {
         })
     }
 
-    /// Returns true if emptying the file through this handle begins a replacement. That is the only
-    /// way in which it can change stored bytes.
+    /// Returns true if emptying the file through this handle begins a replacement. A handle that
+    /// may not overwrite stored bytes can change them only in this way.
     pub(crate) fn replaces_by_truncation(self) -> bool {
         self.mode == WriteMode::WriteOnly
             || (self.mode == WriteMode::ReadWrite && self.fixed_bytes > 0)
     }
 
-    /// Returns true if no replacement may be hidden while this handle is open.
+    /// Returns true if each store has to be published at once while this handle is open.
     pub(crate) fn hides_nothing(self) -> bool {
         self.mode == WriteMode::Append || self.policy == EditPolicy::On
     }

@@ -1,18 +1,21 @@
-//! A timer of the shell stores appended bytes, so that other hosts can follow a log.
+//! When the mount stores appended bytes. A timer of the shell triggers the store, so that other
+//! hosts can follow a growing log.
 //!
-//! The kernel splits a large `write` into parts, and does not say which one is the last. So each
-//! part of the largest size may have a successor.
+//! The kernel splits a large `write` into parts, and does not say which part is the last. So
+//! whenever a write has the largest possible size, the mount has to expect a further part.
 //!
-//! **Invariant:** no append of another host lands between two parts. The mount stores them
-//! together, or it keeps the turn of the file from the first store to the last.
+//! **Invariant:** no append of another host lands between two parts of one `write`. Either the
+//! mount stores all parts together, or it holds the turn of the file from the first store to the
+//! last.
 
 use std::time::Duration;
 
 use crate::open_file::OpenFile;
 
-/// The next part of a system call that the kernel has split comes within this time.
+/// If the kernel has split a system call, the next part arrives within this time.
 const SPLIT_PAUSE_MAX: Duration = Duration::from_secs(1);
-/// No system call writes more, in bytes: see write(2). Other hosts get the turn after so many.
+/// The most bytes that one system call writes: see write(2). After appending so many, the mount
+/// gives up the turn.
 const CALL_BYTES_MAX: u64 = 2 << 30;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,7 +23,7 @@ pub(crate) enum AppendTimer {
     #[default]
     Off,
     Running,
-    /// It runs, and its last store has failed.
+    /// The timer runs, and the last store that it triggered has failed.
     Failed,
 }
 
@@ -34,7 +37,8 @@ impl OpenFile {
         starts
     }
 
-    /// The timer fires, and the steps follow. Returns false if it ends.
+    /// The timer has fired. The shell executes the steps afterwards. Returns false if the timer
+    /// stops.
     pub fn on_timer(&mut self, now: Duration) -> bool {
         if !self.needs_timer() {
             self.timer = AppendTimer::Off;
@@ -48,7 +52,8 @@ impl OpenFile {
         self.timer != AppendTimer::Off
     }
 
-    /// Notes the time of a write that had the largest size. With `None`, no further part follows.
+    /// Notes the time of a write that had the largest size, and so may have a further part. `None`
+    /// means that no further part follows.
     pub fn note_split(&mut self, at: Option<Duration>) {
         let is_fair = (self.turn_since).is_none_or(|size| self.size() < size + CALL_BYTES_MAX);
         self.split_write = at.filter(|_| is_fair);
@@ -57,7 +62,8 @@ impl OpenFile {
         }
     }
 
-    /// The steps have ended. The next part may have waited for them, so its pause begins now.
+    /// The shell calls this after the last step. The next part of a split write may have been
+    /// waiting for the steps, so the time limit for that part begins again.
     pub fn prolong_split(&mut self, now: Duration) {
         self.split_write = self.split_write.map(|_| now);
     }

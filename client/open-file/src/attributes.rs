@@ -1,10 +1,10 @@
 //! The attributes of an open file (ADR 121).
 //!
-//! The cluster owns them, also while this host has content that is not published. Such
-//! content only adds what its commit is going to change: size, times and set-id bits.
+//! The cluster owns the attributes, even while this host has unpublished content. For such content,
+//! the mount overrides only what its commit is going to change: size, times and set-id bits.
 //!
-//! **Invariant:** a time that a program has seen or set after the last write becomes the time of
-//! the file.
+//! **Invariant:** if a program has seen or set the modification time after the last write, the
+//! published file gets exactly that time.
 
 use eggs_proto::{AttributeChange, Attributes, FileTime, InodeId, NewTime, Ownership};
 
@@ -13,7 +13,7 @@ use crate::open_file::OpenFile;
 /// The only copy that a mount keeps of the attributes of an open file.
 #[derive(Clone, Debug)]
 pub struct OpenAttributes {
-    /// As the cluster has them, or is going to get them with a new file.
+    /// The attributes in the cluster. For a new file, those that the cluster is going to get.
     stored: Attributes,
     /// The size for the programs of this host, in bytes.
     size: u64,
@@ -22,7 +22,8 @@ pub struct OpenAttributes {
     revision: AttributesRevision,
 }
 
-/// Counts the answers of the cluster that a file has taken.
+/// Counts how often the attributes were updated from a reply of the cluster. The count tells
+/// whether another reply may be outdated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AttributesRevision(u64);
 
@@ -30,7 +31,8 @@ pub struct AttributesRevision(u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SetIdRule {
     Clear,
-    /// They stay, unless an earlier write or another host has put them in doubt.
+    /// The bits stay, unless an earlier unpublished write has cleared them, or another host has
+    /// changed them or the file's owner or group.
     Keep,
 }
 
@@ -39,15 +41,15 @@ pub enum SetIdRule {
 struct UnpublishedChange {
     mtime: FileTime,
     ctime: FileTime,
-    /// Whether `mtime` is final. If not, the content gets the time at which it appears.
+    /// Whether `mtime` is final. If not, the content gets the time at which it is published.
     is_time_fixed: bool,
-    /// No fewer bytes than programs have written.
+    /// An upper bound for the number of bytes that programs have written.
     written_bytes: u64,
     set_ids: SetIdRule,
 }
 
 impl OpenAttributes {
-    /// The attributes of a file whose content is as they say.
+    /// The attributes of a file without unpublished changes.
     pub fn new(stored: Attributes) -> Self {
         Self {
             stored,
@@ -58,8 +60,8 @@ impl OpenAttributes {
         }
     }
 
-    /// Continues with what [`OpenAttributes::shown`] and [`OpenAttributes::fixed_time`] have
-    /// returned in an earlier daemon.
+    /// Restores the attributes after a takeover, from what [`OpenAttributes::shown`] and
+    /// [`OpenAttributes::fixed_time`] returned in the earlier daemon.
     pub fn resume(shown: Attributes, fixed_time: Option<FileTime>, file: &OpenFile) -> Self {
         let mut resumed = Self::new(shown);
         resumed.unpublished = Some(UnpublishedChange {
@@ -104,13 +106,14 @@ impl OpenAttributes {
         self.stored.mode
     }
 
-    /// The time for the next commit; `None` for the time at which the content appears.
+    /// The modification time for the next commit. With `None`, the content gets the time at which
+    /// it is published.
     pub fn fixed_time(&self) -> Option<FileTime> {
         let fixed = self.unpublished.filter(|change| change.is_time_fixed);
         fixed.map(|change| change.mtime)
     }
 
-    /// The state machine of the file has changed.
+    /// Updates the attributes after the state of `file` has changed.
     pub fn follow_file(&mut self, file: &OpenFile) {
         (self.size, self.is_published) = (file.size(), file.is_published());
         self.unpublished = self.unpublished.filter(|_| file.differs_from_cluster());
@@ -119,7 +122,7 @@ impl OpenAttributes {
         }
     }
 
-    /// A program has changed the content, and has written this many bytes for that.
+    /// A program has changed the content. `bytes` is the number of bytes that it has written.
     pub fn on_write(&mut self, now: FileTime, bytes: u64, set_ids: SetIdRule) {
         let before = self.unpublished;
         self.unpublished = Some(UnpublishedChange {
@@ -134,23 +137,24 @@ impl OpenAttributes {
         });
     }
 
-    /// A program has closed the file, and other hosts wait for its content from now on.
+    /// A program has closed a deferred file. Other hosts wait for its content from now on, so it
+    /// gets the current time, unless its time is fixed.
     pub fn on_appearing(&mut self, now: FileTime) {
         if let Some(change) = self.unpublished.as_mut().filter(|it| !it.is_time_fixed) {
             (change.mtime, change.ctime) = (now, now);
         }
     }
 
-    /// A program asks for the attributes. git and editors compare the time after `close`, and
-    /// obstore makes an ETag of it.
+    /// A program asks for the attributes. The time that it sees must not change later, because git
+    /// and editors compare it after `close`, and obstore makes an ETag of it.
     pub const fn on_stat(&mut self) {
         if let Some(change) = &mut self.unpublished {
             change.is_time_fixed = true;
         }
     }
 
-    /// A program has changed attributes. `answer` is that of the cluster, if it has got a part of
-    /// the change for this file.
+    /// A program has changed attributes. If the shell has sent a part of the change to the file in
+    /// the cluster, `answer` is the reply.
     pub fn on_change(
         &mut self,
         change: AttributeChange,
@@ -173,25 +177,28 @@ impl OpenAttributes {
         }
     }
 
-    /// A program has set or removed an ACL. That has led to this mode.
+    /// A program has set or removed an ACL, and `mode` is the resulting mode.
     pub const fn on_acl(&mut self, mode: u32) {
         self.stored.mode = mode;
         self.revision.0 += 1;
     }
 
-    /// Returns true if the cluster has another owner, group, mode or number of names.
+    /// Returns true if `current` differs from these attributes in owner, group, mode or link count.
     pub fn is_behind(&self, current: &Attributes) -> bool {
         let status = |of: &Attributes| (of.uid, of.gid, of.mode, of.links);
         self.is_published && status(&self.stored) != status(current)
     }
 
-    /// The caller notes this before it asks the cluster, for [`OpenAttributes::follow_status`].
+    /// The caller reads this before it asks the cluster, and later passes it to
+    /// [`OpenAttributes::follow_status`].
     pub const fn revision(&self) -> AttributesRevision {
         self.revision
     }
 
-    /// Takes all attributes that do not describe the content. Returns false if another answer has
-    /// come since the caller has asked, and may be newer.
+    /// Adopts owner, group, mode, link count, `atime` and `ctime` from `current`.
+    ///
+    /// If another reply has arrived since revision `asked`, that reply may be newer. Then this
+    /// changes nothing and returns false.
     pub fn follow_status(&mut self, asked: AttributesRevision, current: &Attributes) -> bool {
         let is_newest = asked == self.revision;
         if is_newest && self.is_published && current.inode == self.stored.inode {
@@ -200,8 +207,8 @@ impl OpenAttributes {
         is_newest
     }
 
-    /// The base of the file is now the content that these attributes describe. Their owner and mode
-    /// may be old.
+    /// The base of the file is now the content that `current` describes. The owner and mode in
+    /// `current` may be outdated, so this ignores them.
     pub fn follow_content(&mut self, current: &Attributes) {
         self.stored = Attributes {
             ctime: self.stored.ctime.max(current.ctime),
@@ -209,13 +216,15 @@ impl OpenAttributes {
         };
     }
 
-    /// The cluster has answered a step with these attributes, maybe those of another inode.
+    /// The cluster has answered a step with these attributes. They may belong to another inode than
+    /// before.
     pub fn on_answer(&mut self, current: &Attributes) {
         self.take_status(current);
         self.stored = *current;
     }
 
-    /// The content is in this draft now. A new file has no other inode.
+    /// The content was saved in this draft. A new file has no inode of its own yet, so it takes
+    /// that of the draft.
     pub fn on_saved(&mut self, draft: &Attributes) {
         if !self.is_published {
             (self.stored.inode, self.stored.created) = (draft.inode, draft.created);
@@ -225,8 +234,10 @@ impl OpenAttributes {
         }
     }
 
-    /// The cluster has all of the content, with these attributes. Returns the time that the caller
-    /// has to set, if a program has seen it while the commit was under way.
+    /// The cluster has committed all of the content, with these attributes.
+    ///
+    /// If a program has seen another modification time while the commit was under way, this returns
+    /// that time, and the caller has to set it in the cluster.
     pub fn on_commit(&mut self, committed: &Attributes) -> Option<FileTime> {
         let missing = self.fixed_time().filter(|time| *time != committed.mtime);
         self.unpublished = None;

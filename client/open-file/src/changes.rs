@@ -1,4 +1,4 @@
-//! Which bytes of a file differ from some base.
+//! Tracks which bytes of a file differ from its base.
 
 use std::ops::Range;
 
@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 
 /// The changes of a file. They can be laid over any content.
 ///
-/// **Invariant:** a byte is the written one if there is one, else that of the base as far as the
-/// file was never cut, else zero.
+/// **Invariant:** a byte that was written has the written value. Any other byte comes from the
+/// base, unless it is beyond the end of the base or a truncation has cut it off. Then it is zero.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangedBytes {
     #[serde(with = "range_list")]
     written: RangeSet<u64>,
     /// The smallest size to which the file was cut.
     cut: Option<u64>,
-    /// The size that the changes themselves need.
+    /// The size that the writes and size changes give the file if the base is empty.
     end: u64,
 }
 
@@ -25,7 +25,7 @@ pub enum ByteSource {
     /// The content below the changes.
     Base,
     Written,
-    /// Nowhere: it is zeros.
+    /// The range reads as zeros.
     Hole,
 }
 
@@ -49,7 +49,7 @@ impl ChangedBytes {
         *self == Self::default()
     }
 
-    /// The number of bytes at the start that can still come from a base of this size.
+    /// The number of bytes at the start of a base of this size that no truncation has cut off.
     pub fn kept_bytes(&self, base_size: u64) -> u64 {
         self.cut.map_or(base_size, |cut| cut.min(base_size))
     }
@@ -64,12 +64,13 @@ impl ChangedBytes {
         self.written.iter().cloned()
     }
 
-    /// The sum of their lengths, in bytes.
+    /// The total length of the written ranges, in bytes.
     pub fn written_bytes(&self) -> u64 {
         self.written().map(|range| range.end - range.start).sum()
     }
 
-    /// The longest start of a range that has one source. The range is not empty.
+    /// The longest prefix of `range` whose bytes all come from one source. `range` must not be
+    /// empty.
     pub fn first_piece(&self, range: &Range<u64>, base_size: u64) -> (Range<u64>, ByteSource) {
         let (from, first) = (range.start, self.written.overlapping(range).next());
         if let Some(written) = first.filter(|written| written.start <= from) {
@@ -82,7 +83,7 @@ impl ChangedBytes {
         }
     }
 
-    /// Returns true if the only change is a size other than zero.
+    /// Returns true if no byte is written, and the file was resized to a size other than zero.
     pub(crate) fn is_mere_resize(&self) -> bool {
         self.written.is_empty() && self.end > 0
     }

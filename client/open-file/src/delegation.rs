@@ -1,10 +1,11 @@
-//! The directories of one shard that a mount has acquired, and its changes in them that the shard
-//! does not have yet (ADR 85).
+//! The directories that one shard has delegated to a mount, and the queue of changes in them that
+//! the shard does not have yet (ADR 85).
 //!
-//! The caller passes the time, from one clock that also runs while the machine sleeps.
+//! The caller passes the time. It must come from one clock that keeps running while the machine is
+//! suspended.
 //!
-//! **Invariant:** batches have the changes in the order in which programs made them, and one batch
-//! is under way at a time. So the shard always has a prefix of them.
+//! **Invariant:** batches carry the changes in the order in which programs made them, and only one
+//! batch is under way at a time. So the shard always has a prefix of the changes.
 //!
 //! **Invariant:** the delegation takes new operations only while no other client can change one of
 //! its directories.
@@ -18,8 +19,8 @@ use eggs_proto::shard::{
 };
 use eggs_proto::{DELEGATION_CHANGES_MAX, DELEGATION_MS, InodeId, Name};
 
-/// How long a delegation takes operations after a renewal was sent. The rest of [`DELEGATION_MS`]
-/// is for clocks that run at different rates, and for the operations under way.
+/// How long the mount accepts operations after it has sent a renewal. The rest of [`DELEGATION_MS`]
+/// is a margin for clocks that run at different rates, and for the operations under way.
 const USABLE: Duration = Duration::from_millis(DELEGATION_MS * 3 / 4);
 /// The time between two renewals.
 pub const DELEGATION_RENEWAL: Duration = Duration::from_millis(DELEGATION_MS / 4);
@@ -29,27 +30,28 @@ pub const DELEGATION_RENEWAL: Duration = Duration::from_millis(DELEGATION_MS / 4
 pub struct ShardDelegation {
     holder: u64,
     phase: DelegationPhase,
-    /// Also those that queued changes make or remove.
+    /// The delegated directories, including those that queued changes make or remove.
     directories: BTreeMap<InodeId, DelegatedDirectory>,
     /// The shard has delegated or renewed each directory after this time.
     renewed: Duration,
     queue: VecDeque<(DelegatedChange, ContentState)>,
     applied: u64,
-    /// The last file that was queued, as long as it has its first name and so replaces no file.
+    /// The change that queued the last file, as long as that file has not been renamed. It then
+    /// replaces no other file.
     last_published: Option<ChangeNumber>,
     sent: Option<SentBatch>,
 }
 
-/// The place of a change among all changes of its delegation, from 1.
+/// The position of a change among all changes of its delegation, counted from 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ChangeNumber(u64);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum DelegationPhase {
     Open,
-    /// It takes only the files that were created before.
+    /// The delegation accepts only the files that were created before the recall.
     Recalled,
-    /// It takes nothing, and ends with its last change.
+    /// The delegation accepts no changes, and ends when the shard has the last queued one.
     Closed,
     Ended,
 }
@@ -64,7 +66,7 @@ enum ContentState {
 
 #[derive(Clone, Copy, Debug)]
 struct SentBatch {
-    /// What [`ShardDelegation::renewed`] becomes.
+    /// The value of [`ShardDelegation::renewed`] once the shard has accepted the batch.
     renewed: Duration,
     stage: DelegationStage,
     changes: usize,
@@ -85,7 +87,7 @@ impl ShardDelegation {
         }
     }
 
-    /// Adds the reply to a request that was sent at `asked`.
+    /// Adds the directories that the shard has delegated in reply to a request sent at `asked`.
     pub fn on_acquired(&mut self, asked: Duration, acquired: Vec<DelegatedDirectory>) {
         for new in acquired {
             self.directories.entry(new.dir).or_insert(new);
@@ -123,7 +125,8 @@ impl ShardDelegation {
         now < self.renewed + USABLE
     }
 
-    /// What a name stands for after the queued changes. `None` if the shard knows that.
+    /// The inode that a name has after the queued changes, or `Some(None)` if they remove the name.
+    /// `None` if no queued change affects the name, so that the shard has the answer.
     pub fn lookup_name(&self, dir: InodeId, wanted: &Name) -> Option<Option<InodeId>> {
         let changes = self
             .queue
@@ -141,9 +144,11 @@ impl ShardDelegation {
         self.phase <= DelegationPhase::Recalled
     }
 
-    /// Queues a change that the shard cannot refuse. A new file needs a free name, and
-    /// [`ShardDelegation::on_upload`] must follow. If it is renamed at once, it never gets its
-    /// first name.
+    /// Queues a change, which must be one that the shard cannot refuse.
+    ///
+    /// A new file needs a free name, and the caller must call [`ShardDelegation::on_upload`] for it
+    /// later. If the very next change renames that file before it is sent, the two changes are
+    /// merged, and the shard never sees the first name.
     pub fn queue_change(&mut self, change: DelegatedChange) -> ChangeNumber {
         let is_unsent = self.queue.len() > self.sent.map_or(0, |sent| sent.changes);
         if self.last_published.take() == Some(self.last_change())
@@ -175,7 +180,7 @@ impl ShardDelegation {
         self.last_change()
     }
 
-    /// The content of a queued file is stored, or with `None` it cannot be.
+    /// The upload of a queued file has ended. `content` is `None` if it has failed.
     pub fn on_upload(&mut self, number: ChangeNumber, content: Option<NewContent>) {
         let index = number.0.checked_sub(self.applied + 1);
         let Some((change, state)) = index.and_then(|it| self.queue.get_mut(it as usize)) else {
@@ -211,7 +216,7 @@ impl ShardDelegation {
         Some(ChangeNumber(self.applied + 1 + index as u64))
     }
 
-    /// Returns true if a file up to this change is still being uploaded.
+    /// Returns true if the file of change `until`, or of an earlier one, is still being uploaded.
     pub fn is_uploading(&self, until: ChangeNumber) -> bool {
         let mut earlier = self
             .queue

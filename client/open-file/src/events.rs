@@ -1,4 +1,5 @@
-//! What the kernel tells about an open file. The shell executes the steps after each event.
+//! The events of an open file, most of which are requests of the kernel. After each event, the
+//! shell executes the steps that are due.
 
 use std::ops::Range;
 
@@ -12,17 +13,20 @@ use crate::changes::ChangedBytes;
 use crate::open_file::{FileNaming, OpenFile, StoreDeferral, StoreGoal, WriteConflict};
 use crate::replacement::{CloseKind, Replacement};
 
-/// Most writers that are told apart. With more, each `close` stores.
+/// The most writers that a file tracks separately. If it has more, the `close` of any process
+/// stores the file.
 const WRITERS_MAX: usize = 1024;
 /// A growing file is stored after this many bytes.
 pub(crate) const GROWTH_BYTES: u64 = 16 << 20;
 
-/// A process, as the kernel identifies its table of descriptors. That works in containers, too.
+/// Identifies a process by the id that the kernel gives to its table of file descriptors. Unlike a
+/// process id, this also works in containers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TableOwner(pub u64);
 
 impl TableOwner {
-    /// Any process: the kernel names none for a mapped page, a copied range or a truncation.
+    /// Stands for any process. The kernel names no process for a mapped page, a copied range or a
+    /// truncation.
     pub const UNKNOWN: Self = Self(0);
 }
 
@@ -33,11 +37,12 @@ pub enum WritePosition {
     End,
 }
 
-/// What the kernel knows about a process that closes a hidden file. All is false if the mount
-/// cannot see the process.
+/// What the kernel knows about a process that closes a hidden file. All fields are false if the
+/// mount cannot see the process.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ProcessFacts {
-    /// Whether another process has created or truncated the file.
+    /// Whether another process has created or truncated the file, so that this one may only have
+    /// inherited the descriptor.
     pub is_heir: bool,
     /// Whether a signal is killing it.
     pub is_killed: bool,
@@ -46,8 +51,8 @@ pub struct ProcessFacts {
 }
 
 impl OpenFile {
-    /// A handle was opened for writing. An appender needs the name, so that all hosts append to one
-    /// inode.
+    /// A handle was opened for writing. If it appends, the file is published at once, so that all
+    /// hosts append to the same inode.
     pub fn on_open(&mut self, handle: u64, access: WriteAccess) {
         self.handles.insert(handle, access);
         if access.mode == WriteMode::Append || (access.hides_nothing() && self.is_replacement()) {
@@ -55,8 +60,8 @@ impl OpenFile {
         }
     }
 
-    /// Comes before [`OpenFile::on_write`], with the steps in between. The end of the file may move
-    /// meanwhile.
+    /// The shell calls this first, then executes the steps, and then calls [`OpenFile::on_write`].
+    /// The steps may move the end of the file.
     pub fn prepare_write(&mut self, position: WritePosition) {
         if let Some(replacement) = &mut self.replacement {
             replacement.closed = None; // the saved draft is no longer the whole file
@@ -82,9 +87,11 @@ impl OpenFile {
         }
     }
 
-    /// Comes with [`OpenFile::prepare_write`]. If a handle may not overwrite stored bytes, its
-    /// first write beyond them needs the present size, and no later merge may overwrite them
-    /// either.
+    /// The shell calls this together with [`OpenFile::prepare_write`].
+    ///
+    /// A handle that may not overwrite stored bytes may still write beyond them, but another host
+    /// may have extended the file. So the mount fetches the current size before the first such
+    /// write, and a later merge may not overwrite the bytes of that host either.
     pub fn prepare_growth(&mut self, handle: u64, position: WritePosition) {
         let is_beyond = matches!(position, WritePosition::At(at) if at >= self.base_size());
         if is_beyond && self.fixed_bytes(Some(handle)) > 0 && self.replacement.is_none() {
@@ -93,13 +100,14 @@ impl OpenFile {
         }
     }
 
-    /// Another daemon has handed the file over. If no handle may overwrite stored bytes, the
-    /// waiting writes may not either.
+    /// An earlier daemon has handed the file over. If no handle may overwrite stored bytes, the
+    /// unsaved writes may not overwrite any either.
     pub fn on_takeover(&mut self) {
         self.only_grows = self.fixed_bytes(None) > 0 && !self.appended;
     }
 
-    /// The written ranges that a merge may lay only over holes and zeros, in the current content.
+    /// The written ranges in which `current` must have only holes or zeros. Otherwise a merge would
+    /// overwrite bytes that the policy protects.
     pub fn guarded_ranges(&self, current: ContentStamp) -> Vec<Range<u64>> {
         let (base, is_guarded) = (self.base_size(), self.only_grows && !self.is_replacement());
         let ranges = self
@@ -116,16 +124,18 @@ impl OpenFile {
         }
     }
 
-    /// Comes before [`OpenFile::on_write`] for the pages of a mapping. The mount learns of them too
-    /// late to refuse them. So if the policy protects these bytes, the program replaces the file.
+    /// The shell calls this before [`OpenFile::on_write`] when the kernel writes mapped pages back.
+    ///
+    /// The program has changed these pages already, so it is too late to refuse them. If the policy
+    /// protects the bytes, the mount therefore treats the change as a replacement of the file.
     pub fn prepare_writeback(&mut self, offset: u64) {
         if offset < self.fixed_bytes(None) && self.is_published() && !self.publishes_each_store() {
             self.replacement.get_or_insert_default().overwrites = true;
         }
     }
 
-    /// A process writes `len` bytes, at least one. [`OpenFile::accept_write`] follows the steps,
-    /// unless they fail.
+    /// A process writes `len` bytes, at least one. The shell then executes the steps, and calls
+    /// [`OpenFile::accept_write`] if they succeed.
     pub fn on_write(&mut self, owner: TableOwner, position: WritePosition, len: u64) {
         let offset = self.offset_of(position);
         let range: Range<u64> = offset..offset.saturating_add(len);
@@ -139,8 +149,11 @@ impl OpenFile {
         self.is_unaccepted = false;
     }
 
-    /// Comes before [`OpenFile::on_replace`] and [`OpenFile::on_resize`], with the steps in
-    /// between. What a `close` or `fsync` has acknowledged does not vanish with the draft.
+    /// The shell calls this first, then executes the steps, and then calls [`OpenFile::on_replace`]
+    /// or [`OpenFile::on_resize`].
+    ///
+    /// If the file is about to be emptied, its draft is first published or set aside. So the bytes
+    /// that a `close` or `fsync` has acknowledged are not lost.
     pub fn prepare_resize(&mut self, size: u64) {
         if size > 0 && self.replacement.is_none() {
             self.request_refresh(); // another host may have changed the size
@@ -176,16 +189,18 @@ impl OpenFile {
         }
     }
 
-    /// Comes before a truncation to zero if the mount has not followed the file, which now has this
-    /// content in the cluster. Truncating it is no longer a mere change of its time.
+    /// The shell calls this before a truncation to zero, if its empty base may be outdated.
+    ///
+    /// `current` is the content in the cluster. If another host has filled the file, the truncation
+    /// has to replace that content, instead of only setting the time.
     pub fn set_replaced(&mut self, current: ContentStamp) {
         if current.size > 0 && self.draft.is_none() && self.base_size() == 0 {
             self.base = None;
         }
     }
 
-    /// A process has given the file a size through a handle. Other hosts see that when the call
-    /// returns, unless the file is a replacement.
+    /// A process has set the size of the file through a handle. Other hosts see the new size when
+    /// the call returns, unless the file is a replacement.
     pub fn on_resize(&mut self, handle: u64, size: u64) {
         let replaces = (self.handles.get(&handle)).is_some_and(|it| it.replaces_by_truncation());
         if size == 0 && replaces && self.size() > 0 {
@@ -201,8 +216,10 @@ impl OpenFile {
         }
     }
 
-    /// FLUSH, which may or may not be the last one. The close of a writer stores. That of a process
-    /// that has only inherited the descriptor costs nothing, except under the policy `edit on`.
+    /// FLUSH: a process closes a descriptor, which may or may not be the last one.
+    ///
+    /// If the process has written, the mount stores the file. If it has only inherited the
+    /// descriptor, the mount stores nothing, except under the policy `edit on`.
     pub fn on_close(&mut self, owner: TableOwner, close: ProcessFacts) {
         let wrote = [owner, TableOwner::UNKNOWN];
         let wrote = wrote.iter().any(|owner| self.writers.contains(owner));
@@ -234,12 +251,14 @@ impl OpenFile {
         }
     }
 
-    /// The new file is in a delegated directory, where its name is free. A `close` stores nothing.
+    /// The new file is in a delegated directory, where its name is free. So a `close` need not
+    /// store it.
     pub fn defer_store(&mut self) {
         self.deferral = StoreDeferral::UntilBatch;
     }
 
-    /// The file does without the delegation. What a `close` would have stored is stored now.
+    /// The delegation will not store the file after all. If a `close` has skipped its store, the
+    /// mount stores the file now.
     pub fn stop_deferring(&mut self) {
         if self.is_deferred() && self.is_closed() {
             self.make_durable();
@@ -247,8 +266,9 @@ impl OpenFile {
         self.deferral = self.deferral.min(StoreDeferral::Ended);
     }
 
-    /// Earlier changes of the directory are lost, and so is a `close` that came after them and has
-    /// relied on the delegation. Only a further `close` or an `fsync` publishes the file.
+    /// The delegation has lost earlier changes of the directory. If a later `close` has relied on
+    /// the delegation, it counts as lost, too. Only a further `close` or an `fsync` publishes the
+    /// file.
     pub fn on_lost_delegation(&mut self) {
         if self.is_deferred()
             && self.is_closed()
@@ -264,8 +284,10 @@ impl OpenFile {
         (self.needs_free_name, self.deferral) = (true, StoreDeferral::Ended);
     }
 
-    /// Another host has taken the name of a new file since its draft was saved. Joining that file
-    /// in a `close` keeps the last RELEASE a single step, which a recall can wait for.
+    /// Another host has taken the name of a new file since its draft was saved.
+    ///
+    /// The mount switches to that host's file during the `close`. Then the last RELEASE needs only
+    /// one step, for which a recall can wait.
     pub fn on_lost_name(&mut self) {
         self.conflict = Some(WriteConflict::NameTaken);
         self.make_durable();
@@ -293,14 +315,16 @@ impl OpenFile {
         });
     }
 
-    /// A program wants a lock. All hosts have to lock one inode.
+    /// A program wants a lock. A new file gets its name in the cluster first, because all hosts
+    /// have to lock the same inode.
     pub fn prepare_lock(&mut self) {
         if self.is_new() {
             self.raise_goal(StoreGoal::Named);
         }
     }
 
-    /// A program has got a lock, or opens the file. It sees what other hosts have committed.
+    /// A program has got a lock, or opens the file. The mount fetches the base again, so that the
+    /// program sees what other hosts have committed.
     pub fn request_refresh(&mut self) {
         if self.replacement.is_none() {
             self.make_durable();
@@ -308,8 +332,8 @@ impl OpenFile {
         self.reloads = true;
     }
 
-    /// A program is about to give up an exclusive lock. The next holder sees what it wrote, unless
-    /// it was killed within a replacement.
+    /// A program is about to give up an exclusive lock. The mount publishes its writes for the next
+    /// holder, unless the program was killed while it wrote a replacement.
     pub fn prepare_unlock(&mut self) {
         let replacement = self.replacement.as_ref();
         if replacement.is_none_or(|new| new.at_release() == DraftEnding::Show) {
@@ -317,8 +341,8 @@ impl OpenFile {
         }
     }
 
-    /// A process closes another file that it has locked. What it wrote here is published first,
-    /// unless this file is hidden. Returns true if steps follow.
+    /// A process closes another file, on which it holds a lock. The mount first publishes what that
+    /// process has written to this file, unless this file is hidden. Returns true if steps follow.
     pub fn store_writes_of(&mut self, owner: TableOwner) -> bool {
         let stores = self.replacement.is_none() && self.writers.contains(&owner);
         if stores {
@@ -327,8 +351,10 @@ impl OpenFile {
         stores
     }
 
-    /// The locks of the file have expired, and its writers fail from now on. Their changes must not
-    /// overwrite those of the next holder. Appends cannot.
+    /// The locks of the file have expired, and its writers fail from now on.
+    ///
+    /// The mount gives up their changes, which could overwrite those of the next holder. It still
+    /// stores appends, because they overwrite nothing.
     pub fn on_lost_lock(&mut self) {
         match &mut self.replacement {
             Some(new) => (new.closed, new.redirected) = (Some(CloseKind::Killed), false),
@@ -338,8 +364,10 @@ impl OpenFile {
         }
     }
 
-    /// The stored content, if it can follow the changes of other hosts. Unsaved edits stay on top
-    /// of it. Unsaved appends have to be stored first, because they move with the end.
+    /// Returns the base if the mount may replace it with newer content from other hosts.
+    ///
+    /// Unsaved edits then stay on top of the new base. Unsaved appends have to be stored first,
+    /// because their offsets depend on the end of the file.
     pub fn following_base(&self) -> Option<ContentStamp> {
         let is_published = self.naming == FileNaming::Published && self.draft.is_none();
         let is_on_base = (self.unsaved.as_ref()).is_none_or(|new| *new == self.unpublished);
@@ -347,8 +375,8 @@ impl OpenFile {
         self.base.filter(|_| follows && !self.has_unsaved_appends())
     }
 
-    /// The cluster has this content, which is not older than the base. Returns true if it becomes
-    /// the base.
+    /// The file in the cluster has this content, which must not be older than the base. Returns
+    /// true if it becomes the base.
     pub fn follow_content(&mut self, content: ContentStamp) -> bool {
         let follows = self.following_base().is_some_and(|base| base != content);
         if follows {
@@ -357,7 +385,8 @@ impl OpenFile {
         follows
     }
 
-    /// A handle that may not overwrite stored bytes may not overwrite these either.
+    /// Makes the content of another host the base. A handle that may not overwrite stored bytes may
+    /// not overwrite those of the new base either.
     pub(crate) fn take_foreign_base(&mut self, content: ContentStamp) {
         (self.base, self.has_foreign_base) = (Some(content), true);
         for access in self.handles.values_mut().filter(|it| it.fixed_bytes > 0) {
@@ -377,15 +406,15 @@ impl OpenFile {
         }
     }
 
-    /// A program has removed the last name of a file that the cluster knows. If the cluster has no
-    /// byte of it, it is a scratch file, which stays on this host like a removed new one.
+    /// A program has removed the last name of a published file. If the cluster has no byte of it,
+    /// the mount treats it as a scratch file and keeps its content on this host only.
     pub fn on_last_unlink(&mut self) {
         if self.base_size() == 0 && self.replacement.is_none() && !self.is_exported {
             (self.naming, self.appended) = (FileNaming::Nameless, false);
         }
     }
 
-    /// A program gives a nameless file a name. If that is taken, the steps fail and the file stays
+    /// A program links a nameless file. If the name is taken, the steps fail and the file stays
     /// nameless.
     pub fn on_link(&mut self) {
         (self.naming, self.needs_free_name) = (FileNaming::New, true);

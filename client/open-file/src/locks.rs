@@ -1,7 +1,8 @@
-//! The advisory locks that the processes of one mount have of one file (ADR 68).
+//! The advisory locks that the processes of one mount hold on one file (ADR 68).
 //!
-//! The mount keeps its processes apart by this table. The shard keeps the mounts apart by
-//! [`FileLocks::ranges`]. Splitting and conversion follow fcntl(2).
+//! The mount uses this table to find conflicts between its own processes. The shard finds conflicts
+//! between mounts, for which it gets [`FileLocks::ranges`]. Locks are split and converted as
+//! fcntl(2) describes.
 //!
 //! **Invariant:** no two owners have conflicting locks, and those of one owner do not overlap.
 
@@ -10,9 +11,10 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HeldLock {
-    /// A process for a record lock of POSIX, otherwise an open file.
+    /// For a POSIX record lock, the process. For other locks, the open file description.
     pub owner: u64,
-    /// The handle through which it was taken. The lock ends with it at the latest.
+    /// The handle through which the lock was taken. The lock ends at the latest when that handle is
+    /// released.
     pub handle: u64,
     /// The process, for `F_GETLK`.
     pub process: u32,
@@ -21,9 +23,9 @@ pub struct HeldLock {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockRequest {
-    /// Takes a lock, in place of those that its owner has of these bytes.
+    /// Takes a lock. It replaces the locks that the same owner holds on these bytes.
     Take(HeldLock),
-    /// Ends the locks that an owner has of these bytes, of either kind.
+    /// Ends the shared and exclusive locks that an owner holds on these bytes.
     End(u64, LockRange),
     /// Ends the locks of a handle.
     Release(u64),
@@ -33,7 +35,8 @@ pub enum LockRequest {
 pub struct FileLocks(Vec<HeldLock>);
 
 impl FileLocks {
-    /// The locks that [`FileLocks::held`] has returned in an earlier daemon.
+    /// Restores the locks after a takeover, from what [`FileLocks::held`] returned in the earlier
+    /// daemon.
     pub const fn resume(held: Vec<HeldLock>) -> Self {
         Self(held)
     }
@@ -70,8 +73,8 @@ impl FileLocks {
         self.0.is_empty()
     }
 
-    /// Returns true if other hosts can lock bytes after the change to `next` that this mount had to
-    /// itself. Its changes have to be visible before.
+    /// Returns true if the change to `next` gives up an exclusive lock on any byte. The mount then
+    /// has to publish its changes first, because other hosts can lock that byte afterwards.
     pub fn releases_bytes(&self, next: &Self) -> bool {
         let left = next.ranges();
         let stays = |old: &LockRange| {
@@ -86,12 +89,13 @@ impl FileLocks {
         !exclusive.all(stays)
     }
 
-    /// What this mount holds against other hosts, in as few ranges as possible.
+    /// The locks of all processes, merged into as few ranges as possible. The mount holds these
+    /// ranges against other hosts.
     pub fn ranges(&self) -> Vec<LockRange> {
         self.ranges_with(&[])
     }
 
-    /// Returns true if a mount needs no further ranges for these locks than those that it has.
+    /// Returns true if the ranges that the shard has `granted` cover all these locks.
     pub fn is_covered_by(&self, granted: &[LockRange]) -> bool {
         self.0.iter().all(|HeldLock { range, .. }| {
             granted.iter().any(|it| {
@@ -103,7 +107,8 @@ impl FileLocks {
         })
     }
 
-    /// Like [`FileLocks::ranges`], together with ranges that the mount keeps.
+    /// Like [`FileLocks::ranges`], but includes the ranges that the mount has `kept` after an
+    /// unlock.
     pub fn ranges_with(&self, kept: &[LockRange]) -> Vec<LockRange> {
         let own = self.0.iter().map(|held| held.range);
         let mut all = Vec::from_iter(own.chain(kept.iter().copied()));

@@ -22,7 +22,8 @@ use crate::replacement::Replacement;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenFile {
     pub(crate) naming: FileNaming,
-    /// Whether a new file may not join another one with its name.
+    /// Whether storing a new file fails if its name is taken. Otherwise the mount stores its
+    /// content in the file that has the name.
     pub(crate) needs_free_name: bool,
     pub(crate) deferral: StoreDeferral,
     /// Whether an NFS server writes the file for its clients.
@@ -37,12 +38,14 @@ pub struct OpenFile {
     pub(crate) appended: bool,
     #[serde(skip)] // the timer ends with its process
     pub(crate) timer: AppendTimer,
-    /// When the last write came, if it had the largest size. The kernel splits larger ones.
+    /// The time of the last write, if that had the largest size that the kernel sends. It may then
+    /// be a part of a larger system call.
     pub(crate) split_write: Option<Duration>,
-    /// The size of the file when the mount took the turn that it keeps for a split append.
+    /// Set while the mount holds the turn for a split append, to the size that the file had when
+    /// the mount took the turn.
     #[serde(skip)] // the turn ends with its process
     pub(crate) turn_since: Option<u64>,
-    /// Whether all unsaved bytes come from writes that have not succeeded, or not yet.
+    /// Whether all unsaved bytes come from `write` calls that have failed or have not returned yet.
     #[serde(skip)]
     pub(crate) is_unaccepted: bool,
     /// Whether a handle that may not overwrite stored bytes has written beyond them.
@@ -52,28 +55,31 @@ pub struct OpenFile {
     pub(crate) unpublished: ChangedBytes,
     /// Set if the changes are hidden until the last close. Otherwise each store publishes them.
     pub(crate) replacement: Option<Replacement>,
-    /// Set while there is a draft, to what the shard would do with it at its deadline.
+    /// What the shard would do with the draft at its deadline. `None` if there is no draft.
     pub(crate) draft: Option<DraftEnding>,
     pub(crate) handles: BTreeMap<u64, WriteAccess>,
-    /// The processes whose `close` has to store.
+    /// The processes that have unstored or hidden writes, so that their `close` has to store the
+    /// file.
     pub(crate) writers: BTreeSet<TableOwner>,
     pub(crate) goal: StoreGoal,
     pub(crate) conflict: Option<WriteConflict>,
     /// The number of conflicts on the way to the current goal.
     pub(crate) conflicts: u32,
-    /// Whether the base has to be fetched again once nothing is unpublished.
+    /// Whether the mount has to fetch the base again, once it has published all changes.
     pub(crate) reloads: bool,
-    /// Whether a step has failed, so that no further one follows before the next event.
+    /// Whether a step has failed. No further step then follows before the next event.
     pub(crate) waits: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NewFile {
-    /// With `O_TRUNC` or `O_EXCL`: it replaces a file that another host creates meanwhile.
+    /// Created with `O_TRUNC` or `O_EXCL`. If another host creates the same name meanwhile, this
+    /// file replaces that one.
     Overwriting,
-    /// With neither: it is merged with such a file.
+    /// Created with neither flag. If another host creates the same name meanwhile, the two files
+    /// are merged.
     Merging,
-    /// With `O_TMPFILE`.
+    /// Created with `O_TMPFILE`.
     Nameless,
 }
 
@@ -93,7 +99,7 @@ pub(crate) enum FileNaming {
 pub(crate) enum StoreDeferral {
     #[default]
     None,
-    /// No longer, but an earlier one may have.
+    /// A `close` now has to store, but an earlier one may have relied on the delegation.
     Ended,
     /// The file is first stored after its last close, with a batch of the delegation.
     UntilBatch,
@@ -108,7 +114,7 @@ pub(crate) enum StoreGoal {
     /// The name of the file leads all hosts to one inode.
     Named,
     Published,
-    /// The replacement is an old version.
+    /// The replacement has become an old version, without being published.
     SetAside,
 }
 
@@ -117,14 +123,15 @@ pub(crate) enum StoreGoal {
 pub(crate) enum WriteConflict {
     /// Another file has the name of the new one.
     NameTaken,
-    /// A program empties the file, so the draft is no longer its future.
+    /// A program is emptying the file while its draft is incomplete. The mount first sets that
+    /// draft aside, so that the saved bytes survive as an old version.
     DraftEmptied,
-    /// The draft has ended by its deadline.
+    /// The draft has reached its deadline, and was published or set aside without the mount.
     DraftLost,
-    /// The file no longer has the content of the base.
+    /// The file in the cluster no longer has the content of the base.
     Outdated,
     MergesWith(ContentStamp),
-    /// The unsaved changes get no further attempt.
+    /// The mount makes no further attempt to store the unsaved changes in the cluster.
     GivenUp,
 }
 
@@ -176,7 +183,7 @@ impl OpenFile {
         )
     }
 
-    /// The same for the written ranges that only a draft has.
+    /// Like [`OpenFile::unsaved_pieces`], for the written ranges that are saved only in a draft.
     pub fn saved_pieces(&self, bytes_max: u64) -> Vec<Range<u64>> {
         let mut saved = RangeSet::from_iter(self.unpublished.written());
         for unsaved in self.unsaved.iter().flat_map(ChangedBytes::written) {
@@ -185,7 +192,7 @@ impl OpenFile {
         cut_ranges(saved.into_iter(), bytes_max)
     }
 
-    /// Returns true if the content has no byte that other hosts see.
+    /// Returns true if the content keeps no byte of the published file.
     pub fn is_written_from_scratch(&self) -> bool {
         let is_cut = self.unpublished.kept_bytes(self.base_size()) == 0;
         !self.appended && (is_cut || !self.is_published())
@@ -196,14 +203,16 @@ impl OpenFile {
         &self.unpublished
     }
 
-    /// Returns true if this mount may see other content than is published. That includes a
-    /// replacement that is still empty: it must not take in what another host writes meanwhile.
+    /// Returns true if the content in this mount may differ from the published content.
+    ///
+    /// A replacement counts even while it is empty, because it must not pick up what another host
+    /// writes meanwhile.
     pub fn differs_from_cluster(&self) -> bool {
         let is_hidden = self.replacement.is_some() || self.naming != FileNaming::Published;
         self.unsaved.is_some() || self.draft.is_some() || is_hidden
     }
 
-    /// Returns true if other hosts can reach the file, though maybe with other content.
+    /// Returns true if other hosts can reach the file. Its latest changes may still be unpublished.
     pub fn is_published(&self) -> bool {
         self.naming == FileNaming::Published
     }
@@ -223,8 +232,8 @@ impl OpenFile {
         matches!(self.deferral, StoreDeferral::UntilBatch)
     }
 
-    /// Returns true if a `close` may have relied on a delegation that is not going to store the
-    /// file.
+    /// Returns true if a `close` may have skipped its store because of a delegation, and that
+    /// delegation will no longer store the file.
     pub fn has_left_delegation(&self) -> bool {
         self.deferral == StoreDeferral::Ended && self.naming != FileNaming::Published
     }
@@ -265,7 +274,7 @@ impl OpenFile {
         !self.handles.is_empty()
     }
 
-    /// Returns true if just one is.
+    /// Returns true if exactly one handle is open for writing.
     pub fn has_one_writer(&self) -> bool {
         self.handles.len() == 1
     }
@@ -275,9 +284,10 @@ impl OpenFile {
         self.replacement.is_some()
     }
 
-    /// Returns true if appended bytes wait for [`OpenFile::make_durable`]. Their offsets are not
-    /// final, so the shell stores them before a read. It also does so a moment after they were
-    /// written.
+    /// Returns true if appended bytes are waiting for [`OpenFile::make_durable`].
+    ///
+    /// Their offsets are not final until they are stored. So the shell stores them before each
+    /// read, and in any case shortly after they were written.
     pub const fn has_unsaved_appends(&self) -> bool {
         self.unsaved.is_some() && self.appended
     }
@@ -293,8 +303,10 @@ impl OpenFile {
         (self.handles.values()).any(|access| access.mode != WriteMode::WriteOnly)
     }
 
-    /// The offset before which a handle may not change stored bytes. The kernel writes mapped pages
-    /// back through any handle, so `None` asks for the most generous one.
+    /// The offset before which a handle may not change stored bytes.
+    ///
+    /// With `None`, this returns the lowest offset of all handles. That is for mapped pages, which
+    /// the kernel writes back through any handle.
     pub fn fixed_bytes(&self, handle: Option<u64>) -> u64 {
         let handles = self.handles.iter();
         let meant = handles.filter(|(number, _)| handle.is_none_or(|handle| handle == **number));
@@ -302,7 +314,8 @@ impl OpenFile {
         fixed.min().unwrap_or(0)
     }
 
-    /// Returns true if no replacement may be hidden, because no last close is going to publish it.
+    /// Returns true if each store has to be published at once, because a handle appends or was
+    /// opened under the policy `edit on`.
     pub(crate) fn publishes_each_store(&self) -> bool {
         self.handles.values().any(|access| access.hides_nothing())
     }

@@ -1,25 +1,27 @@
 //! What a mount knows about the pages that the kernel has cached of one node (ADR 103).
 //!
-//! Readers and mappings use these pages, and `write` bypasses them. The kernel does not say which
-//! pages it has, or which ones a mapping has changed. So each answer here errs on the safe side.
+//! Readers and mappings use these pages, but `write` bypasses them. The kernel does not say which
+//! pages it has, or which ones a mapping has changed. So each answer of this module errs on the
+//! safe side.
 //!
-//! **Invariant:** the kernel drops the pages of other content before it learns the size of the new
-//! one. Otherwise a reader would get the zeros behind the former end.
+//! **Invariant:** when a node gets new content, the kernel drops the old pages before it learns the
+//! new size. Otherwise a reader would get the zeros that follow the former end in the last page.
 
 use crate::open_file::OpenFile;
 
-/// The owner of all facts about the pages of a node. `Content` is what the shell can read from.
+/// All that the mount knows about the cached pages of a node. `Content` is the shell's type for
+/// reading one version of the file.
 #[derive(Clone, Debug)]
 pub struct KernelPages<Content> {
-    /// The handles that read through the cache.
+    /// The number of handles that read through the page cache.
     readers: u32,
     filling: PageFilling,
     origin: PageOrigin,
-    /// The number of drops that have begun and not ended.
+    /// The number of requests to drop all pages that the kernel has not finished yet.
     drops: u32,
-    /// The content that the kernel may still have pages of, until it has dropped them.
+    /// The earlier content of the node, for as long as the kernel may still have pages of it.
     earlier: Option<Content>,
-    /// The writes under way that readers do not wait for.
+    /// The number of writes under way for which readers do not wait.
     unguarded_writes: u32,
     /// Whether a handle is open through which a program can map the file for writing.
     is_mappable: bool,
@@ -37,11 +39,12 @@ enum PageFilling {
 /// The content from which the kernel's pages come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PageOrigin {
-    /// They are of the content that the node has.
+    /// All pages belong to the current content of the node.
     Current,
-    /// Some may be of other content, so the mount has to drop them.
+    /// Some pages may belong to other content, so the mount has to drop them.
     Outdated,
-    /// A crashed daemon may have left some. Each open drops them, until the first read.
+    /// The kernel may still have pages from a daemon that has crashed. So each open drops all
+    /// pages, until the first read.
     Unknown,
 }
 
@@ -69,12 +72,14 @@ impl<Content> Default for KernelPages<Content> {
 }
 
 impl<Content> KernelPages<Content> {
-    /// The first open has found this out about the pages from earlier opens.
+    /// The first open has loaded the file. `origin` describes the pages that earlier opens have
+    /// left in the kernel.
     pub const fn on_load(&mut self, origin: PageOrigin) {
         self.origin = origin;
     }
 
-    /// The node comes from an earlier daemon, for which the kernel may have filled pages.
+    /// An earlier daemon has handed the node over. The kernel may have cached pages while that
+    /// daemon ran.
     pub const fn on_takeover(&mut self, origin: PageOrigin, is_mapped: bool) {
         (self.origin, self.is_mapped) = (origin, is_mapped);
         self.filling = PageFilling::SinceLastWrite;
@@ -101,8 +106,8 @@ impl<Content> KernelPages<Content> {
         }
     }
 
-    /// The node has got bytes that no program of this host has written. `before` is its last base,
-    /// if the shell can still read that.
+    /// The node now has bytes that no program of this host has written. `before` is its previous
+    /// base, if the shell can still read that.
     pub fn on_foreign_content(&mut self, before: Option<Content>) {
         self.origin = PageOrigin::Outdated;
         self.earlier = self.earlier.take().or(before);
@@ -129,7 +134,8 @@ impl<Content> KernelPages<Content> {
         }
     }
 
-    /// A `write` has arrived. The kernel has dropped its pages, but a reader may fill them again.
+    /// A `write` has arrived. The kernel has dropped the pages in its range, but a reader may load
+    /// them again before the write ends.
     pub fn begin_write(&mut self) -> PageWrite {
         let holds_readers = self.may_be_refilled();
         self.unguarded_writes += u32::from(!holds_readers);
@@ -141,7 +147,8 @@ impl<Content> KernelPages<Content> {
         self.unguarded_writes -= u32::from(!write.holds_readers);
     }
 
-    /// Other requests are about to see this state of the file, and with it a new size.
+    /// The shell calls this before other requests can see this state of `file`, and with it a new
+    /// size.
     pub fn follow_file(&mut self, file: &OpenFile) {
         self.is_mappable = file.may_be_mapped();
         // The first reader may have come in the course of a write.
@@ -150,8 +157,8 @@ impl<Content> KernelPages<Content> {
         }
     }
 
-    /// Returns true if the shell has to drop the pages of the write before it answers. With
-    /// `may_continue`, a further part of the same system call may follow.
+    /// Returns true if the shell has to drop the pages in the range of the write before it answers.
+    /// `may_continue` says that a further part of the same system call may follow.
     pub fn on_written(&mut self, may_continue: bool) -> bool {
         let drops = self.may_be_refilled();
         if !may_continue {
@@ -160,8 +167,8 @@ impl<Content> KernelPages<Content> {
         drops
     }
 
-    /// The kernel writes changed pages of a mapping back. Returns the content from which it may
-    /// have filled them, if that is not the base.
+    /// The kernel writes the changed pages of a mapping back. If it may have loaded them from an
+    /// earlier content than the base, this returns that content.
     pub const fn on_writeback(&mut self) -> Option<&Content> {
         self.is_mapped = true;
         self.earlier.as_ref()

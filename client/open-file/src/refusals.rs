@@ -1,22 +1,26 @@
-//! Where the cluster has lately refused content that the mount had accepted (ADR 122).
+//! Remembers the directories in which the cluster has recently refused content that the mount had
+//! already accepted from a program (ADR 122).
 //!
-//! Few programs look at the result of `close`. So after a refusal, the mount *writes through*: it
-//! asks the cluster within each `open` and `write`. A program then gets the present answer of the
-//! cluster, and never an old one from memory.
+//! Such a refusal reaches the program in `close`, whose result few programs check. So after a
+//! refusal, the mount *writes through*: it asks the cluster during each `open` and `write`. A
+//! program then gets the current answer of the cluster, and never a remembered one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_proto::{InodeId, TAIL_BYTES_MAX, errno};
 
-/// A file of this size needs the largest extents, in bytes.
+/// A file of this many bytes uses the largest extents. So storing it proves that a refusal has
+/// ended, however large the refused file was.
 const PROOF_BYTES_MAX: u64 = 32 << 20;
-/// This long after a refusal, a store of any size proves that it has passed.
+/// Once a refusal is this old, a successful store of any size proves that it has ended.
 const PROOF_TIME: Duration = Duration::from_secs(600);
-/// Most directories that are remembered. The one with the oldest refusal makes room.
+/// The most directories that the mount remembers. Beyond that, it forgets the one with the oldest
+/// refusal.
 const DIRECTORIES_MAX: usize = 1024;
 
-/// The refusals that a mount still expects. The caller passes the time of one steady clock.
+/// The refusals that a mount expects to meet again. The caller passes the time, from one monotonic
+/// clock.
 #[derive(Debug, Default)]
 pub struct RecentRefusals {
     directories: BTreeMap<InodeId, RefusalMark>,
@@ -27,7 +31,7 @@ pub struct RecentRefusals {
 #[derive(Clone, Copy, Debug, Default)]
 struct RefusalMark {
     at: Duration,
-    /// The refusal has passed when the cluster has taken this many bytes for one file.
+    /// The refusal counts as ended once the cluster has accepted this many bytes for one file.
     proof_bytes: u64,
 }
 
@@ -63,7 +67,8 @@ impl RecentRefusals {
         self.everywhere.is_some() || self.directories.contains_key(&dir)
     }
 
-    /// The mount has written a file in `dir` through, with this many bytes so far.
+    /// The cluster has accepted a write-through to a file in `dir`. `bytes` is how much of that
+    /// file it has accepted so far.
     pub fn on_stored(&mut self, dir: InodeId, bytes: u64, now: Duration) {
         self.everywhere.take_if(|mark| mark.has_passed(bytes, now));
         if (self.directories.get(&dir)).is_some_and(|mark| mark.has_passed(bytes, now)) {

@@ -1,4 +1,4 @@
-//! Whether new content deserves to replace a file, judged by how its writers have ended.
+//! Decides whether new content is published or set aside, depending on how its writers have ended.
 
 use eggs_proto::shard::DraftEnding;
 use serde::{Deserialize, Serialize};
@@ -6,9 +6,11 @@ use serde::{Deserialize, Serialize};
 /// New content that other hosts do not see before it is complete.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Replacement {
-    /// Whether it replaces a file that another host creates meanwhile. If not, the two are merged.
+    /// Whether this content replaces a file that another host creates under the same name
+    /// meanwhile. If not, the mount merges the two.
     pub(crate) overwrites: bool,
-    /// How the last process that took part has closed it, if no write has followed.
+    /// How the last writer or creator closed the file. `None` before the first such `close`, and
+    /// again after each write.
     pub(crate) closed: Option<CloseKind>,
     /// Whether it is the standard output or error of a program.
     pub(crate) redirected: bool,
@@ -23,7 +25,9 @@ pub(crate) enum CloseKind {
 impl Replacement {
     /// What becomes of the content after the last close.
     ///
-    /// Half a file must not replace a good one. But redirected output is wanted most after a crash.
+    /// If the writer was killed, the content is set aside, because half a file must not replace a
+    /// good one. Redirected output is published even then, because users need it most after a
+    /// crash.
     pub(crate) fn at_release(&self) -> DraftEnding {
         if self.closed == Some(CloseKind::Killed) && !self.redirected {
             DraftEnding::SetAside

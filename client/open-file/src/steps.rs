@@ -1,4 +1,4 @@
-//! What the shell has to do next, and what follows from the result.
+//! Decides the next step for the shell, and updates the file with the result of that step.
 
 use std::ops::Range;
 
@@ -11,41 +11,45 @@ use crate::events::GROWTH_BYTES;
 use crate::open_file::{FileNaming, OpenFile, StoreDeferral, StoreGoal, WriteConflict};
 use crate::replacement::Replacement;
 
-/// Most conflicts on the way to one goal. After the first one the shell has the turn.
+/// The most conflicts that the mount tolerates on the way to one goal. After the first conflict,
+/// the shell holds the turn.
 const CONFLICTS_MAX: u32 = 16;
-/// Content that fills an empty file becomes a new version beyond this size, in bytes.
+/// Up to this many bytes, the first content of an empty file is stored as an append. More bytes
+/// become a new version.
 const FILL_BYTES_MAX: u64 = 1 << 20;
 
 /// A request to the cluster. "The content" is what the processes of this mount see.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FileStep {
-    /// Save the content as a draft, with this ending at its deadline. It is for the name if
-    /// [`OpenFile::is_new`], and for the file otherwise.
+    /// Save the content as a draft, which gets this ending at its deadline. If
+    /// [`OpenFile::is_new`], the draft is a new file for the name. Otherwise it replaces the
+    /// content of the existing file.
     SaveDraft(DraftEnding),
     /// Queue the content under its name in the delegated directory, and wait for its batch.
     Publish,
-    /// Tell the shard another ending for the deadline of the draft.
+    /// Tell the shard that the draft gets this ending at its deadline.
     RenewDraft(DraftEnding),
     /// End the draft. The base is then the inode in the reply.
     EndDraft(DraftEnding),
-    /// Find the bytes that were saved in the ended draft. They are the base from now on.
+    /// The draft has ended without the mount. Find the inode that now has the saved bytes, and make
+    /// it the base.
     FindDraft,
-    /// Append a range of the content, wherever the end is: to the draft with its new ending, or
-    /// else to the file.
+    /// Append a range of the content, wherever the end is by now. With an ending, append to the
+    /// draft and give it that ending for its deadline. Otherwise append to the file.
     Append(Range<u64>, Option<DraftEnding>),
     /// Append a range of the content to the file, if that still has the content of the base.
     Extend(Range<u64>),
-    /// Make the content the next version of the draft, whatever that has, with its new ending.
+    /// Replace all that the draft has with the content, and give it this ending for its deadline.
     ReplaceDraft(DraftEnding),
     /// Make the content the next version of the file, if that still has the content of the base.
     Replace(KeepOld),
     /// Take the turn, and fetch the stamp of the file's current content. The base stays.
     FetchCurrent,
-    /// Lay [`OpenFile::unpublished`] over this content, and make that the next version of the file
-    /// if it still has this content. The old version is kept.
+    /// Lay [`OpenFile::unpublished`] over the content with this stamp. Make the result the next
+    /// version of the file, if the file still has this stamp. The old version is kept.
     Merge(ContentStamp),
-    /// Look the name up. What it refers to is the file from now on. The base stays. If there
-    /// is a draft, the shell sets it aside after the last step.
+    /// Look the name up, and continue with the file that has it. The base stays. If there is a
+    /// draft, the shell sets it aside after the last step.
     Join,
     /// Set the time of the file, which is empty already. The base stays.
     Touch,
@@ -53,21 +57,21 @@ pub enum FileStep {
     Reload,
     /// Take the turn, and keep it while [`OpenFile::keeps_turn`] says so.
     TakeTurn,
-    /// Move the written bytes to a place on this host, and report that the cluster lacks them. The
-    /// shell always answers `Done`.
+    /// Move the written bytes to the local disk, and report that the cluster lacks them. The shell
+    /// always answers `Done`.
     KeepOnHost,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepOutcome {
-    /// It has succeeded, and the file or draft that it was about has this content.
+    /// The step has succeeded, and its file or draft now has this content.
     Done(ContentStamp),
     /// The file has other content than the step expected, or `Join` has found no file.
     Outdated,
     /// The name of a new file is in use.
     NameTaken,
     DraftEnded,
-    /// It has failed. The shell reports the error to the program that waits, if there is one.
+    /// The step has failed. If a program is waiting, the shell reports the error to it.
     Failed,
 }
 
@@ -311,7 +315,8 @@ impl OpenFile {
         }
     }
 
-    /// The changes stay for the next attempt. Without a writer there is none.
+    /// Gives up the goal after a step has failed. The changes stay for the next attempt. If no
+    /// writer is left to cause one, they move to the local disk.
     fn give_up(&mut self, step: &FileStep) {
         (self.goal, self.conflict, self.reloads) = (StoreGoal::None, None, false);
         // The program learns that its call was refused, so no later store may depend on it.
@@ -337,7 +342,8 @@ impl OpenFile {
         }
     }
 
-    /// What was saved of an incomplete replacement must not be published.
+    /// The unsaved bytes have moved to the local disk. A draft lacks them, so it is set aside
+    /// instead of published.
     fn on_kept(&mut self) {
         self.conflict = None;
         match self.draft {

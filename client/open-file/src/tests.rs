@@ -1,4 +1,4 @@
-//! Single rules. `chaos/mount-sim` tests how they work together.
+//! Tests each rule by itself. `chaos/mount-sim` tests how the rules work together.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ const fn sized(size: u64) -> ContentStamp {
     }
 }
 
-/// Demands these steps, and answers each.
+/// Asserts that the file asks for these steps, and reports the given outcome for each.
 fn run_steps(file: &mut OpenFile, steps: &[(FileStep, StepOutcome)]) {
     for (step, outcome) in steps {
         assert_eq!(file.next_step().as_ref(), Some(step));
