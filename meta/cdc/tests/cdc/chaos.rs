@@ -14,29 +14,13 @@ use eggs_proto::shard::{
 };
 use eggs_proto::{InodeId, Refusal, RequestId, TransactionId};
 
+use crate::random::Random;
 use crate::world::model::{Action, Event, Model, Outcome, Version, is_linearizable};
 use crate::world::{World, at, link, mkdir, rename, rmdir, undelete};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const EVENTS: usize = 40;
 const OVERLAP: usize = 4;
-
-/// xorshift64*
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, n: usize) -> usize {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        let word = self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33;
-        usize::try_from(word).unwrap() % n
-    }
-
-    fn pick<T: Clone>(&mut self, from: &[T]) -> T {
-        from[self.below(from.len())].clone()
-    }
-}
 
 /// The reply to a step, as one driver remembers it.
 type Flight = Option<StepOutcome>;
@@ -68,7 +52,7 @@ impl Chaos {
     fn new(seed: u64) -> Self {
         Self {
             world: World::default(),
-            random: Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1),
+            random: Random::new(seed),
             moment: 0,
             dirs: vec![InodeId::ROOT],
             open: Vec::new(),

@@ -9,5 +9,6 @@ mod driver;
 mod golden;
 mod operations;
 mod quotas;
+mod random;
 mod set_aside;
 mod trees;

@@ -11,23 +11,11 @@ use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{InodeId, Refusal, ShardId, Time};
 use eggs_shard::trees::{ReportRound, RoundAction, RoundEvent, pending_work};
 
+use crate::random::Random;
 use crate::world::{ATTRIBUTES, World, at, link, mkdir, rename, rmdir, set_aside};
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 const SEEDS: u64 = 40;
-
-/// xorshift64*
-pub struct Random(u64);
-
-impl Random {
-    pub fn below(&mut self, n: usize) -> usize {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        let word = self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33;
-        usize::try_from(word).unwrap() % n
-    }
-}
 
 pub struct Forest {
     pub world: World,
@@ -43,7 +31,7 @@ impl Forest {
         world.tick(1000);
         Self {
             world,
-            random: Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1),
+            random: Random::new(seed),
             dirs: vec![InodeId::ROOT],
             late: Vec::new(),
         }
