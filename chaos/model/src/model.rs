@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use eggs_proto::shard::Replace;
 use eggs_proto::snapshot::SnapshotId;
 use eggs_proto::{
-    ExtentProblem, InodeId, InvalidArgument, MODE_MASK, Name, Policy, PolicyKind, Refusal,
-    XattrMode, XattrName,
+    ExpectedFile, ExtentProblem, INLINE_BYTES_MAX, InodeId, InvalidArgument, MODE_MASK, Name,
+    Policy, PolicyKind, Refusal, SYMLINK_BYTES_MAX, XATTR_VALUE_BYTES_MAX, XattrMode, XattrName,
+    xattrs_fit,
 };
 
 use crate::{Directory, File, Mode, ModelSnapshot, ModelVersion, Piece};
@@ -61,7 +62,8 @@ impl Model {
         }
     }
 
-    fn named(&mut self, entry: &Entry) -> Result<InodeId, Refusal> {
+    /// Returns the inode that a name refers to.
+    pub fn named(&mut self, entry: &Entry) -> Result<InodeId, Refusal> {
         let dir = self.attached(entry.dir)?;
         dir.entries
             .get(&entry.name)
@@ -181,6 +183,19 @@ impl Model {
         match self.named(at)? {
             current if current == of => Ok(()),
             _other => Err(Refusal::Changed),
+        }
+    }
+
+    /// Checks the inode that a request expects under a name, if it expects one.
+    pub fn check_expected(
+        &mut self,
+        at: &Entry,
+        expected: Option<ExpectedFile>,
+    ) -> Result<(), Refusal> {
+        let current = self.attached(at.dir)?.entries.get(&at.name);
+        match expected.is_none_or(|expected| current == Some(&expected.inode)) {
+            true => Ok(()),
+            false => Err(Refusal::Changed),
         }
     }
 
@@ -330,7 +345,7 @@ impl Model {
         Ok(())
     }
 
-    /// Sets an extended attribute. The model has no limits for them.
+    /// Sets an extended attribute.
     pub fn set_xattr(
         &mut self,
         inode: InodeId,
@@ -338,11 +353,19 @@ impl Model {
         value: &[u8],
         mode: XattrMode,
     ) -> Result<(), Refusal> {
+        if value.len() > XATTR_VALUE_BYTES_MAX {
+            return Err(Refusal::Invalid(InvalidArgument::Range));
+        }
         let all = self.xattrs_of(inode)?;
         match (mode, all.contains_key(name)) {
             (XattrMode::Create, true) => return Err(Refusal::Exists),
             (XattrMode::Replace, false) => return Err(Refusal::NoAttribute),
             (XattrMode::Set | XattrMode::Create | XattrMode::Replace, _) => {}
+        }
+        let others = all.iter().filter(|(other, _)| *other != name);
+        let others = others.map(|(name, value)| (name, value.as_slice()));
+        if !xattrs_fit(others.chain([(name, value)])) {
+            return Err(Refusal::AttributesFull);
         }
         all.insert(name.clone(), value.to_vec());
         Ok(())
@@ -358,11 +381,26 @@ impl Model {
         self.clone().enter(at, InodeId::ROOT, replace)
     }
 
-    /// Adds a file or symlink that was created in one step.
-    pub fn created(&mut self, at: &Entry, inode: InodeId, file: File, replace: Replace) {
-        self.enter(at, inode, replace)
-            .expect("`may_enter` was asked");
+    /// Creates a file or symlink in one step.
+    pub fn create(
+        &mut self,
+        at: &Entry,
+        inode: InodeId,
+        file: File,
+        replace: Replace,
+    ) -> Result<(), Refusal> {
+        if let File::Symlink(target) = &file
+            && !(1..=SYMLINK_BYTES_MAX).contains(&target.len())
+        {
+            return Err(Refusal::Invalid(InvalidArgument::Target));
+        }
+        self.attached(at.dir)?;
+        if file.size() > INLINE_BYTES_MAX as u64 {
+            return Err(Refusal::BadExtent(ExtentProblem::InlineTooLarge));
+        }
+        self.enter(at, inode, replace)?;
         self.files.insert(inode, file);
+        Ok(())
     }
 
     pub fn made_directory(&mut self, at: &Entry, dir: InodeId) {

@@ -37,7 +37,6 @@ mod pins;
 mod plan;
 mod preamble;
 mod process;
-mod random;
 mod repairer;
 mod run;
 mod serve;
@@ -47,6 +46,8 @@ pub mod tasks;
 mod totals;
 mod trace;
 pub mod world;
+
+use eggs_generator::random;
 
 pub use coverage::Coverage;
 pub use expected::{EXPECTED, RACES, UNREACHABLE_CHANGES, UNREACHABLE_REFUSALS};

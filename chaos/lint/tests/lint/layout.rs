@@ -208,6 +208,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-client",
         ],
     ),
+    ("eggs-generator", &["eggs-proto"]),
     ("eggs-model", &["eggs-proto"]),
     (
         "eggs-mount-sim",
@@ -227,6 +228,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-sim",
         &[
+            "eggs-generator",
             "eggs-model",
             "eggs-proto",
             "eggs-machine",
@@ -293,6 +295,7 @@ const PURE: &[&str] = &[
     "registry/state",
     "blob/erasure",
     "client/open-file",
+    "chaos/generator",
     "chaos/model",
     "chaos/sim",
 ];

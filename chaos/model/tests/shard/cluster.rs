@@ -19,6 +19,8 @@ pub struct Cluster {
     cluster: MemoryCluster,
     /// Kinds of change that were accepted, and how often.
     pub accepted: BTreeMap<&'static str, usize>,
+    /// For the message of a failure.
+    pub last_change: Option<ShardChange>,
     /// Whether each change is followed by a check of the whole state.
     pub checks_invariants: bool,
 }
@@ -62,6 +64,7 @@ impl Cluster {
         Self {
             cluster,
             accepted: BTreeMap::new(),
+            last_change: None,
             checks_invariants: true,
         }
     }
@@ -70,6 +73,7 @@ impl Cluster {
         let change = change.into();
         self.now = self.now.plus_ms(1);
         let kind = change.kind();
+        self.last_change = Some(change.clone());
         let sequence = self.log().len() as u64;
         let id = RequestId {
             client: 1,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use eggs_generator::values::XATTR_NAMES;
 use eggs_model::{BlockOwners, File, Mode, Model, ModelVersion, Piece};
 use eggs_proto::shard::{
     DescribeDirectory, DirectoryCursor, ExtentPage, FileStage, GetOwners, GetTreeTotals, InodePage,
@@ -184,7 +185,7 @@ pub fn list_sorted(
     dir: InodeId,
     scope: NameScope,
 ) -> Vec<(Vec<u8>, Option<InodeId>)> {
-    let xattr = XattrName::new("a").unwrap();
+    let xattr = XattrName::new(XATTR_NAMES[0]).unwrap();
     let value_of = |inode| xattrs(cluster, inode).remove(&xattr);
     let (mut keys, mut from) = (Vec::new(), Vec::new());
     loop {

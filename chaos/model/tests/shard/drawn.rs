@@ -1,6 +1,6 @@
 //! Checks that the test covers each kind of change, or lists the reason why not.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use eggs_proto::shard::ShardChange;
 
@@ -61,18 +61,15 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ),
 ];
 
-/// Panics if a kind of change was neither accepted nor listed.
-pub fn check(accepted: &BTreeMap<&str, usize>) {
-    let listed: BTreeSet<&str> = ELSEWHERE.iter().map(|(kind, _)| *kind).collect();
-    for kind in ShardChange::KINDS {
-        match (accepted.contains_key(kind), listed.contains(kind)) {
-            (true, false) | (false, true) => {}
-            (false, false) => {
-                panic!("no `Operation` leads to an accepted {kind}: draw one, or say why not")
-            }
-            (true, true) => panic!("{kind} is met after all"),
-        }
+/// Returns the kinds of change that were neither accepted nor listed. Panics if the list is wrong.
+pub fn find_missing(accepted: &BTreeMap<&str, usize>) -> Vec<&'static str> {
+    for (kind, _) in ELSEWHERE {
+        assert!(ShardChange::KINDS.contains(kind), "{kind} does not exist");
+        assert!(!accepted.contains_key(kind), "{kind} is met after all");
     }
-    let known: BTreeSet<&str> = ShardChange::KINDS.iter().copied().collect();
-    assert!(listed.is_subset(&known), "{listed:?}");
+    let is_listed = |kind: &str| ELSEWHERE.iter().any(|(listed, _)| *listed == kind);
+    let kinds = ShardChange::KINDS.iter().copied();
+    kinds
+        .filter(|kind| !accepted.contains_key(kind) && !is_listed(kind))
+        .collect()
 }

@@ -9,123 +9,67 @@ mod determinism;
 mod drawn;
 mod frozen;
 mod locks;
-mod operation;
 mod recorder;
 mod run;
 
 use std::collections::BTreeMap;
 
-use eggs_proto::Name;
-use proptest::prelude::{ProptestConfig, any, prop, proptest};
+use eggs_generator::random::Random;
+use proptest::prelude::{ProptestConfig, Strategy, any, prop, proptest};
 
-use crate::operation::{Operation, SnapshotStep};
 use crate::run::Run;
+use crate::run::operations::{LABELS, OperationMix};
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(150))]
+/// The seeds of some operations. To shrink a failure, proptest leaves operations out.
+fn seeds(count_max: usize) -> impl Strategy<Value = Vec<u64>> {
+    prop::collection::vec(any::<u64>().no_shrink(), 1..count_max)
+}
 
-    #[test]
-    fn shard_matches_the_model(
-        operations in prop::collection::vec(any::<(u8, u8, u8, u8)>(), 1..120)
-    ) {
-        let mut run = Run::new();
-        for numbers in &operations {
-            run.perform(&Operation::from_numbers(*numbers));
-        }
-        run.delete_everything();
+fn run_operations(mix: OperationMix, seeds: &[u64]) -> Run {
+    let mut run = Run::new();
+    for seed in seeds {
+        run.perform_random(mix, *seed);
     }
+    run
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
-    fn snapshots_match_the_model(
-        operations in prop::collection::vec(any::<(u8, u8, u8, u8)>(), 1..160)
-    ) {
-        let mut run = Run::new();
-        for numbers in &operations {
-            run.perform(&Operation::with_snapshots(*numbers));
-        }
-        run.delete_everything();
+    fn shard_matches_the_model(seeds in seeds(120)) {
+        run_operations(OperationMix::Files, &seeds).delete_everything();
+    }
+
+    #[test]
+    fn snapshots_match_the_model(seeds in seeds(160)) {
+        run_operations(OperationMix::Snapshots, &seeds).delete_everything();
     }
 
     #[test]
     fn same_log_gives_the_same_state_in_any_batching(
-        operations in prop::collection::vec(any::<(u8, u8, u8, u8)>(), 1..60),
+        seeds in seeds(60),
         cuts in prop::collection::vec(1usize..9, 1..9),
     ) {
-        let mut run = Run::new();
-        for numbers in &operations {
-            run.perform(&Operation::with_snapshots(*numbers));
-        }
-        determinism::check(run.cluster(), &cuts);
+        determinism::check(run_operations(OperationMix::Snapshots, &seeds).cluster(), &cuts);
     }
 }
 
-/// A new snapshot takes over the entries that the release of a deleted one has not reached yet.
-#[test]
-fn snapshot_begins_during_a_release() {
-    let name = |text: &str| Name::new(text).unwrap();
-    let (dir, which) = (0, 0);
-    let mut run = Run::new();
-    run.fill_root();
-    for (step, unreleased) in [
-        (
-            SnapshotStep::Take {
-                dir,
-                name: name("a"),
-            },
-            0,
-        ),
-        (SnapshotStep::Delete { which }, 1),
-        (SnapshotStep::Release { which }, 1),
-        (
-            SnapshotStep::Begin {
-                dir,
-                name: name("b"),
-            },
-            1,
-        ),
-        (SnapshotStep::Record { which, requests: 3 }, 1),
-        (SnapshotStep::Release { which }, 0),
-        (SnapshotStep::Finish { which }, 0),
-        (
-            SnapshotStep::Take {
-                dir,
-                name: name("c"),
-            },
-            0,
-        ),
-        (SnapshotStep::Delete { which }, 1),
-        // The other copy shares all entries, so one request is enough.
-        (SnapshotStep::Release { which }, 0),
-    ] {
-        run.perform(&Operation::Snapshot(step));
-        assert_eq!(run.deleted_snapshots().len(), unreleased);
-    }
-    run.release_all_snapshots();
-}
-
-/// The comparison proves little if operations rarely succeed.
+/// The comparison proves little if operations rarely succeed. While one has succeeded too seldom,
+/// the test adds runs, so that it does not depend on a lucky seed.
 #[test]
 fn most_operations_succeed_sometimes() {
+    const RUNS_MIN: usize = 150;
+    const RUNS_MAX: usize = 600;
     let mut accepted: BTreeMap<&str, usize> = BTreeMap::new();
     let mut changes: BTreeMap<&str, usize> = BTreeMap::new();
-    let mut state = 1u32;
-    for round in 0..150 {
-        let draw = if round < 110 {
-            Operation::from_numbers
-        } else {
-            Operation::with_snapshots
+    let mut random = Random::new(eggs_seeds::shift_seed(1));
+    for runs in 1.. {
+        let mix = match runs % 4 {
+            0 => OperationMix::Snapshots,
+            _ => OperationMix::Files,
         };
-        let mut run = Run::new();
-        for _ in 0..100 {
-            state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-            let mixed = state.wrapping_mul(2_654_435_761).rotate_left(13);
-            let [a, b, c, d] = mixed.to_be_bytes();
-            run.perform(&draw((a, b, c, d)));
-        }
+        let mut run = run_operations(mix, &[(); 100].map(|()| random.word()));
         for (label, times) in run.accepted() {
             *accepted.entry(label).or_default() += times;
         }
@@ -133,11 +77,15 @@ fn most_operations_succeed_sometimes() {
         for (kind, times) in &run.cluster().accepted {
             *changes.entry(*kind).or_default() += times;
         }
+        let missing = drawn::find_missing(&changes);
+        let are_frequent = accepted.len() == LABELS && accepted.values().all(|times| *times >= 10);
+        if runs >= RUNS_MIN && missing.is_empty() && are_frequent {
+            return;
+        }
+        assert!(
+            runs < RUNS_MAX,
+            "draw these changes, or say in drawn.rs why not: {missing:?}\n\
+             each of {LABELS} operations must succeed ten times: {accepted:?}"
+        );
     }
-    drawn::check(&changes);
-    let rare: Vec<_> = accepted.iter().filter(|(_, times)| **times < 10).collect();
-    assert!(
-        rare.is_empty() && accepted.len() == operation::LABELS,
-        "{accepted:?}"
-    );
 }

@@ -1,26 +1,25 @@
 //! Runs operations on the shard and on the model.
 
-mod attributes;
+mod cases;
 mod committing;
 mod converting;
+pub mod operations;
 mod repair;
+mod simple;
 mod snapshots;
+mod totals;
 mod transactions;
-mod versioning;
 mod writing;
 
 use crate::cluster::{Cluster, SHARD, key_of};
 use crate::compare::{compare, versions};
 use crate::frozen::{SnapshotFacts, compare_snapshots};
-use crate::operation::Operation;
 use crate::recorder::Recorder;
-use eggs_model::{Entry, File, Model, Piece};
+use eggs_model::{Entry, File, Model};
 use eggs_proto::shard::{
-    AbortTransient, BeginCollect, CollectVersion, CreateFile, CreateSymlink, DirectoryOutcome,
-    ErasedBlock, GarbageErased, HardLink, LastContent, LockVersion, MarkerKind, NewDentry,
-    NewTransient, OldVersion, PlacedBlock, Publish, PublishTarget, RemoveDirectory, RenameDentry,
-    Replace, ReserveFiles, RestoreDentry, ReviveDirectory, SettleDirectory, ShardChange as C,
-    ShardReply, UndeleteFile, UnlinkFile,
+    BeginCollect, CollectVersion, DirectoryOutcome, ErasedBlock, GarbageErased, LockVersion,
+    NewTransient, OldVersion, PlacedBlock, RemoveDirectory, Replace, RestoreDentry,
+    ReviveDirectory, SettleDirectory, ShardChange as C, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{
     BlockId, Cookie, InodeId, InodeKind, Name, NewAttributes, Refusal, Scheme, Statement,
@@ -87,17 +86,22 @@ impl Run {
         self.accepted.iter().map(|(label, times)| (*label, *times))
     }
 
-    /// Does the same on both; panics where they differ.
-    pub fn perform(&mut self, operation: &Operation) {
-        let (real, expected) = self.both(operation);
-        assert_eq!(real, expected, "{operation:?}");
+    /// Runs an operation, which returns the outcomes of shard and model. Panics where they differ.
+    fn perform(
+        &mut self,
+        label: &'static str,
+        operation: impl FnOnce(&mut Self) -> (Outcome, Outcome),
+    ) -> Outcome {
+        let (real, expected) = operation(self);
+        assert_eq!(real, expected, "{label}: {:?}", self.cluster.last_change);
         compare(&self.cluster, &self.model, &self.dropped);
         compare_snapshots(&self.cluster, &self.model, &self.facts);
-        if real.is_ok() {
-            *self.accepted.entry(operation.label()).or_default() += 1;
-        } else {
-            self.accepted.entry(operation.label()).or_default();
-        }
+        self.count_outcome(label, &real);
+        real
+    }
+
+    fn count_outcome(&mut self, label: &'static str, outcome: &Outcome) {
+        *self.accepted.entry(label).or_default() += usize::from(outcome.is_ok());
     }
 
     fn dir(&self, index: usize) -> InodeId {
@@ -128,233 +132,14 @@ impl Run {
         }
     }
 
-    fn both(&mut self, operation: &Operation) -> (Outcome, Outcome) {
-        match operation {
-            Operation::Start { dir } => self.start(self.dir(*dir)),
-            Operation::StartWithExtent { dir, kind } => {
-                self.start_with_extent(self.dir(*dir), *kind)
-            }
-            Operation::ProveAndPublish {
-                file,
-                dir,
-                name,
-                becomes,
-            } => self.prove_and_publish(self.file(*file), self.entry(*dir, name), *becomes),
-            Operation::Commit {
-                file,
-                new,
-                dir,
-                name,
-                how,
-            } => self.commit(*file, self.file(*new), &self.entry(*dir, name), *how),
-            Operation::ReserveName { file, dir, name } => {
-                self.reserve_name(self.file(*file), self.entry(*dir, name))
-            }
-            Operation::HardLink {
-                dir,
-                source,
-                name,
-                over,
-            } => self.hard_link(&self.entry(*dir, source), name, *over),
-            Operation::Append { file, kind } => self.append(self.file(*file), *kind),
-            Operation::Share { file, from } => self.share(self.file(*file), *from),
-            Operation::Prove { file } => self.prove(self.file(*file)),
-            Operation::Abort { file } => self.abort(self.file(*file)),
-            Operation::PublishName {
-                file,
-                dir,
-                name,
-                replace,
-            } => self.publish_name(self.file(*file), self.entry(*dir, name), *replace),
-            Operation::Create {
-                dir,
-                name,
-                replace,
-                bytes,
-            } => self.create(self.entry(*dir, name), *replace, vec![7; *bytes]),
-            Operation::Symlink { dir, name } => self.symlink(self.entry(*dir, name)),
-            Operation::Unlink { dir, name } => self.unlink(self.entry(*dir, name)),
-            Operation::Rename {
-                dir,
-                source,
-                target,
-                replace,
-            } => self.rename(self.entry(*dir, source), self.entry(*dir, target), *replace),
-            Operation::MoveFile {
-                dirs,
-                source,
-                target,
-            } => self.move_file(self.entry(dirs.0, source), self.entry(dirs.1, target)),
-            Operation::MakeDirectory { dir, name } => self.make_directory(self.entry(*dir, name)),
-            Operation::RemoveDirectory { dir, name } => {
-                self.remove_directory(self.entry(*dir, name))
-            }
-            Operation::Collect { dir, index } => self.collect(self.dir(*dir), *index),
-            Operation::Undelete {
-                dir,
-                index,
-                name,
-                replace,
-            } => self.undelete(&self.entry(*dir, name), *index, *replace),
-            Operation::MarkDeleted { dir, name, is_null } => {
-                let kind = [MarkerKind::Numbered, MarkerKind::Null][usize::from(*is_null)];
-                self.mark_deleted(&self.entry(*dir, name), kind)
-            }
-            Operation::DiscardVersion { dir, name, age } => {
-                self.discard_version(&self.entry(*dir, name), *age)
-            }
-            Operation::SetXattr {
-                inode,
-                name,
-                bytes,
-                mode,
-            } => self.set_xattr(self.inode(*inode), name, vec![3; *bytes], *mode),
-            Operation::RemoveXattr { inode, name } => self.remove_xattr(self.inode(*inode), name),
-            Operation::SetMode { inode, mode } => self.set_mode(self.inode(*inode), *mode),
-            Operation::SetPolicy { dir, policy } => self.set_policy(self.dir(*dir), policy),
-            Operation::ClearPolicy { dir, kind } => self.clear_policy(self.dir(*dir), *kind),
-            Operation::Repair { file, which } => (self.repair(*file, *which), Ok(())),
-            Operation::Convert { file, which } => self.convert(*file, *which),
-            Operation::Snapshot(step) => self.snapshot(step),
-            Operation::Report { forgotten } => (self.report(*forgotten), Ok(())),
-        }
-    }
-
-    /// Any directory or file, or one that does not exist.
-    fn inode(&self, index: usize) -> InodeId {
-        let missing = missing_file();
-        let known = self.model.directories.keys().chain(self.model.files.keys());
-        let all: Vec<InodeId> = known.copied().chain([missing]).collect();
-        all[index % all.len()]
-    }
-
     fn change(&mut self, change: impl Into<C>) -> Outcome {
         self.cluster.change(change).map(|_| ())
-    }
-
-    fn published(&mut self, change: impl Into<C>) -> Result<InodeId, Refusal> {
-        match self.cluster.change(change)? {
-            ShardReply::Published(NewDentry { inode, .. }) => Ok(inode),
-            other => panic!("{other:?}"),
-        }
-    }
-
-    fn create(&mut self, at: Entry, replace: Replace, content: Vec<u8>) -> (Outcome, Outcome) {
-        let expected = self.model.may_enter(&at, replace);
-        let pieces = match content.as_slice() {
-            [] => Vec::new(),
-            bytes => vec![Piece::Bytes(bytes.to_vec())],
-        };
-        let made = match content.len() % 2 {
-            0 => self.published(CreateFile {
-                dir: at.dir,
-                name: at.name.clone(),
-                replace,
-                attributes: NEW,
-                content,
-            }),
-            _ => self.create_reserved(&at, replace, content),
-        };
-        let file = File::Published(pieces);
-        let real = made.map(|inode| self.model.created(&at, inode, file, replace));
-        (real, expected)
-    }
-
-    /// As a mount does it: the inode first, everything else later. What was refused is given up.
-    fn create_reserved(
-        &mut self,
-        at: &Entry,
-        replace: Replace,
-        content: Vec<u8>,
-    ) -> Result<InodeId, Refusal> {
-        let reserve = ReserveFiles {
-            dir: InodeId::ROOT,
-            count: 1,
-        };
-        let (file, cookie) = match self.cluster.change(reserve)? {
-            ShardReply::Reserved(files) => files[0],
-            other => panic!("{other:?}"),
-        };
-        let made = self.published(C::Publish(Publish {
-            file,
-            cookie,
-            content: LastContent::Inline(content),
-            target: PublishTarget::Name {
-                dir: at.dir,
-                name: at.name.clone(),
-                replace,
-            },
-            attributes: NEW,
-            ctime: None,
-            quota: eggs_proto::QuotaRule::Strict,
-        }));
-        if made.is_err() {
-            self.cluster
-                .change(AbortTransient { file, cookie })
-                .unwrap();
-            self.destroy(file);
-        }
-        made
-    }
-
-    fn symlink(&mut self, at: Entry) -> (Outcome, Outcome) {
-        let expected = self.model.may_enter(&at, Replace::Never);
-        let target = b"target".to_vec();
-        let made = self.published(CreateSymlink {
-            dir: at.dir,
-            name: at.name.clone(),
-            target: target.clone(),
-            attributes: NEW,
-        });
-        let file = File::Symlink(target);
-        let real = made.map(|inode| self.model.created(&at, inode, file, Replace::Never));
-        (real, expected)
-    }
-
-    fn unlink(&mut self, at: Entry) -> (Outcome, Outcome) {
-        let expected = self.model.unlink(&at);
-        let real = self.change(UnlinkFile::new(at.dir, at.name));
-        (real, expected)
-    }
-
-    /// Asks for the inode that the name stands for, or for one that does not exist.
-    fn hard_link(&mut self, source: &Entry, name: &Name, over: bool) -> (Outcome, Outcome) {
-        let file = self.stands_for(source);
-        let dir = self.model.directories.get(&source.dir);
-        let reserved = dir.and_then(|dir| dir.reserved.get(name)).copied();
-        let holder = reserved.unwrap_or_else(|| {
-            self.stands_for(&Entry {
-                dir: source.dir,
-                name: name.clone(),
-            })
-        });
-        let over = over.then_some(holder);
-        let expected = self.model.hard_link(source, name, file, over);
-        let real = self.change(HardLink {
-            dir: source.dir,
-            source: source.name.clone(),
-            name: name.clone(),
-            file,
-            over,
-        });
-        (real, expected)
     }
 
     fn stands_for(&self, at: &Entry) -> InodeId {
         let dir = self.model.directories.get(&at.dir);
         let known = dir.and_then(|dir| dir.entries.get(&at.name));
         known.copied().unwrap_or_else(missing_file)
-    }
-
-    fn rename(&mut self, source: Entry, target: Entry, replace: Replace) -> (Outcome, Outcome) {
-        let expected = self.model.rename(&source, &target, replace);
-        let real = self.change(RenameDentry {
-            dir: source.dir,
-            source: source.name,
-            target: target.name,
-            replace,
-        });
-        (real, expected)
     }
 
     /// The shard's row for an old version of the model, whose index is wrapped around; `None` if
@@ -542,7 +327,7 @@ impl Run {
             let (real, expected) = if inode.is_directory() {
                 self.remove_directory(at)
             } else {
-                self.unlink(at)
+                self.apply_simple(UnlinkFile::new(at.dir, at.name).into())
             };
             assert_eq!(real, expected);
             if real.is_ok() {

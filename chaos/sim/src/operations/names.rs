@@ -1,5 +1,6 @@
 //! Operations on names.
 
+use eggs_generator::values::replace;
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
     CreateFile, CreateSymlink, HardLink, LastContent, MakeSubdirectory, MoveFile, Publish,
@@ -15,14 +16,6 @@ use crate::random::Random;
 
 /// Directories that a run has at most.
 const DIRECTORIES_MAX: usize = 24;
-
-fn replace(random: &mut Random) -> Replace {
-    match random.below(8) {
-        0..=1 => Replace::Never,
-        2 => Replace::Exchange,
-        _ => Replace::Files,
-    }
-}
 
 impl Act {
     async fn change(&self, dir: InodeId, change: impl Into<ShardChange>) -> Outcome<()> {

@@ -1,18 +1,12 @@
 //! Extended attributes.
 
-use eggs_proto::shard::{GetXattr, ListXattrs, RemoveXattr, SetXattr, ShardChange, ShardQuery};
+use eggs_generator::values::{XATTR_NAMES, xattr_mode, xattr_name, xattr_value};
+use eggs_proto::shard::{RemoveXattr, SetXattr, ShardChange, ShardQuery};
 use eggs_proto::{InodeId, XATTR_VALUE_BYTES_MAX, XattrMode, XattrName};
 
 use super::Act;
 use crate::client::Outcome;
 use crate::random::Random;
-
-const NAMES: [&str; 5] = ["user.a", "user.b", "user.c", "user.d", "user.e"];
-
-fn name(random: &mut Random) -> XattrName {
-    let text = random.pick(&NAMES).unwrap_or("user.a");
-    XattrName::new(text).expect("the list holds good names")
-}
 
 impl Act {
     /// Sets, removes, reads or lists extended attributes of something, mostly of something that has
@@ -20,7 +14,7 @@ impl Act {
     pub(super) async fn xattrs(&self, random: &mut Random) -> Outcome<()> {
         let inode = self.some_inode(random);
         let (shard, deadline_us) = (inode.shard(), self.deadline_us);
-        let name = name(random);
+        let name = xattr_name(random);
         if random.permille(30) {
             return self.fill_up(inode).await;
         }
@@ -39,10 +33,8 @@ impl Act {
             _ => ShardChange::SetXattr(SetXattr {
                 inode,
                 name,
-                value: value(random),
-                mode: random
-                    .pick(&[XattrMode::Create, XattrMode::Replace, XattrMode::Set])
-                    .unwrap_or(XattrMode::Set),
+                value: xattr_value(random),
+                mode: xattr_mode(random),
             }),
         };
         self.client.change(shard, change, deadline_us).await?;
@@ -51,7 +43,7 @@ impl Act {
 
     /// More than fits.
     async fn fill_up(&self, inode: InodeId) -> Outcome<()> {
-        for text in NAMES {
+        for text in XATTR_NAMES {
             let change = SetXattr {
                 inode,
                 name: XattrName::new(text).expect("the list holds good names"),
@@ -77,14 +69,4 @@ impl Act {
             named.unwrap_or(entry.dir)
         })
     }
-}
-
-/// Small, and seldom as large as can be, so that three fill an inode.
-fn value(random: &mut Random) -> Vec<u8> {
-    let bytes = if random.permille(60) {
-        XATTR_VALUE_BYTES_MAX + usize::from(random.permille(100))
-    } else {
-        random.below(20) as usize
-    };
-    vec![random.below(256) as u8; bytes]
 }

@@ -1,26 +1,26 @@
-//! Generates random changes, most of them senseless.
+//! Generates random changes, most of them senseless. The simple ones come from `chaos/generator`.
 
+use eggs_generator::changes::{ShardView, draw_simple_change};
+use eggs_generator::random::Random;
+use eggs_generator::values;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::fsck::{RecountFrom, ShardFix};
 use eggs_proto::shard::{
     AbortForeign, AbortTransient, AddHole, AddInline, AddReference, AdvanceTime, AssignToHdd,
-    BeginCollect, BeginRepair, CertifyExtent, ClearPolicy, CollectVersion, CreateFile,
-    CreateSymlink, CreateTransient, CreateWithExtent, DestroyTransient, ErasedBlock, ExtentProofs,
-    FinishRepair, GarbageErased, HardLink, InodePage, KeepAlive, LastContent, NewTransient,
-    Publish, PublishTarget, RemoveDirectory, RemoveXattr, RenameDentry, RepairTarget, Replace,
-    ReplaceBlocks, ReportTrees, ReserveFiles, ReserveName, RestartExtent, SetAttributes, SetPolicy,
-    SetXattr, SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents, TransientPage,
-    UndeleteFile, UnlinkFile, VersionKey, VisitFiles, VisitTransients,
+    BeginCollect, BeginRepair, CertifyExtent, CollectVersion, CreateTransient, CreateWithExtent,
+    DestroyTransient, ErasedBlock, ExtentProofs, FinishRepair, GarbageErased, KeepAlive,
+    LastContent, NewTransient, Publish, PublishTarget, RemoveDirectory, RepairTarget, Replace,
+    ReplaceBlocks, ReportTrees, ReserveFiles, ReserveName, RestartExtent, SettleTrees,
+    ShardChange as C, ShardQuery, ShardReply, ShareExtents, UndeleteFile, VersionKey,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
-    AttributeChange, BlockFacts, BlockId, Checksum, Cookie, DiskId, ExtentBlock, ExtentBody,
-    FileTime, InodeId, InodeKind, MacTag, Name, NameHash, NewAttributes, NewTime, Policy,
-    PolicyKind, ShardId, StorageClass, StripePolicy, Time, TransactionId, XattrMode, XattrName,
+    BlockFacts, BlockId, Checksum, Cookie, DiskId, ExtentBlock, ExtentBody, FileTime, InodeId,
+    InodeKind, MacTag, Name, NameHash, NewAttributes, ShardId, StorageClass, Time, TransactionId,
+    XattrName,
 };
 
-use crate::random::PlacementRandom;
-use crate::testing::{Bench, NEW, extent_request, key_of, name, new_extent};
+use crate::testing::{Bench, NEW, extent_request, key_of, new_extent};
 use crate::{
     CheckedProof, ChosenDisks, FirstDisks, LeaderDecision, ProofVerdict, RepairDisks,
     ReplacementDisks,
@@ -28,80 +28,50 @@ use crate::{
 
 /// Generates random changes with few names and inodes, so that many changes affect the same ones.
 pub(super) struct ChangeGenerator {
-    random: PlacementRandom,
+    random: Random,
     /// Known transient files, and invented ones.
     pub(super) files: Vec<NewTransient>,
-    versions: Vec<(InodeId, VersionKey, InodeId)>,
+    versions: Vec<KnownVersion>,
     garbage: Vec<BlockFacts>,
 }
 
 impl ChangeGenerator {
     pub(super) fn new(seed: u64, bench: &Bench, files: &[NewTransient]) -> Self {
-        let mut entropy = [0; 32];
-        entropy[..8].copy_from_slice(&seed.to_le_bytes());
-        let mut versions = Vec::new();
-        for dir in [InodeId::ROOT, dir_of(1)] {
-            if bench.stat(dir).is_ok() {
-                let found = bench.versions(dir).into_iter();
-                versions.extend(found.map(|version| (dir, version.key, version.inode)));
-            }
-        }
         let garbage = bench.garbage().iter().map(|block| block.facts).collect();
         Self {
-            random: PlacementRandom::new(&entropy),
+            random: Random::new(seed),
             files: files.to_vec(),
-            versions,
+            versions: list_versions(bench),
             garbage,
         }
     }
 
     pub(super) fn below(&mut self, end: u64) -> u64 {
-        self.random.below(u128::from(end)) as u64
+        self.random.below(end)
     }
 
     pub(super) fn of<T: Clone>(&mut self, list: &[T]) -> Option<T> {
-        let end = list.len().max(1) as u64;
-        list.get(self.below(end) as usize).cloned()
+        self.random.pick(list)
     }
 
     pub(super) fn number(&mut self) -> u64 {
-        let numbers = [0, 1, 4096, 100_000, 1 << 60, u64::MAX];
-        let any = self.below(200_000);
-        self.of(&numbers)
-            .filter(|_| any.is_multiple_of(2))
-            .unwrap_or(any)
+        values::number(&mut self.random)
     }
 
     pub(super) fn name(&mut self) -> Name {
-        let text = ["a", "b", "c"][self.below(3) as usize];
-        name(text)
+        values::name(&mut self.random)
     }
 
     pub(super) fn xattr(&mut self) -> XattrName {
-        let text = ["user.a", "user.b", "user.c", "user.d", "user.e"][self.below(5) as usize];
-        XattrName::new(text).expect("a good name")
+        values::xattr_name(&mut self.random)
     }
 
     pub(super) fn dir(&mut self) -> InodeId {
-        match self.below(8) {
-            0..=3 => InodeId::ROOT,
-            4..=6 => dir_of(self.below(3)),
-            _ => self.inode(),
-        }
-    }
-
-    pub(super) fn dir_or_inode(&mut self) -> InodeId {
-        match self.below(2) {
-            0 => self.dir(),
-            _ => self.inode(),
-        }
+        any_directory(&mut self.random)
     }
 
     pub(super) fn inode(&mut self) -> InodeId {
-        let kinds = [InodeKind::Directory, InodeKind::File, InodeKind::Symlink];
-        let kind = kinds[self.below(3) as usize];
-        let shard = ShardId(u8::from(self.below(5) == 0));
-        InodeId::new(kind, shard, self.below(8))
+        any_inode(&mut self.random)
     }
 
     pub(super) fn file(&mut self) -> NewTransient {
@@ -121,39 +91,19 @@ impl ChangeGenerator {
     }
 
     pub(super) fn replace(&mut self) -> Replace {
-        [Replace::Never, Replace::Files, Replace::Exchange][self.below(3) as usize]
+        values::replace(&mut self.random)
     }
 
     pub(super) fn attributes(&mut self) -> NewAttributes {
-        NewAttributes {
-            mode: self.below(0o20000) as u32,
-            mtime: (self.below(2) == 0).then_some(FileTime(-1)),
-            ..NEW
-        }
-    }
-
-    pub(super) fn attribute_change(&mut self) -> AttributeChange {
-        AttributeChange {
-            mode: (self.below(2) == 0).then_some(0o600),
-            mtime: (self.below(2) == 0).then_some(NewTime::At(FileTime(i64::MIN))),
-            atime: (self.below(2) == 0).then_some(NewTime::Now),
-            ..AttributeChange::default()
-        }
+        any_attributes(&mut self.random)
     }
 
     pub(super) fn content(&mut self) -> Vec<u8> {
-        vec![1; [0, 100, 256, 257, 16 << 10, (16 << 10) + 1][self.below(6) as usize]]
+        values::content(&mut self.random)
     }
 
-    pub(super) fn version(&mut self) -> (InodeId, VersionKey, InodeId) {
-        let known = self.versions.clone();
-        let guess = VersionKey {
-            hash: NameHash(self.number()),
-            name: self.name(),
-            created: Time(self.number()),
-        };
-        let guess = (self.dir(), guess, self.inode());
-        self.of(&known).unwrap_or(guess)
+    pub(super) fn version(&mut self) -> KnownVersion {
+        any_version(&self.versions, &mut self.random)
     }
 
     /// Proofs for the blocks of an extent. Most are genuine.
@@ -241,11 +191,17 @@ impl ChangeGenerator {
         if self.below(6) == 0 {
             return super::marks(target, self.below(4) as usize);
         }
-        if self.below(8) == 0 {
+        if self.below(4) == 0 {
+            let has_blocks = |it: &NewTransient| {
+                bench
+                    .stat(it.file)
+                    .is_ok_and(|stat| stat.physical_bytes > 0)
+            };
+            let written = Vec::from_iter(self.files.iter().copied().filter(has_blocks));
             let NewTransient {
                 file: scratch,
                 cookie,
-            } = self.file();
+            } = self.of(&written).unwrap_or(self.file());
             return C::ConvertExtent(eggs_proto::shard::ConvertExtent {
                 file: target.file,
                 offset: target.offset,
@@ -304,11 +260,11 @@ impl ChangeGenerator {
 
     pub(super) fn change(&mut self, bench: &Bench) -> C {
         match self.below(9) {
-            5 if self.below(8) == 0 => self.list_change(bench),
             7..=8 => self.version_change(bench),
             6 => self.repair(bench),
             0..=1 => self.content_change(bench),
-            2..=3 => self.name_change(bench),
+            2..=3 if self.below(3) == 0 => self.name_change(bench),
+            2..=3 => draw_simple_change(bench, &mut self.random),
             4 => self.step(),
             _ => self.collection(),
         }
@@ -393,19 +349,8 @@ impl ChangeGenerator {
     pub(super) fn name_change(&mut self, bench: &Bench) -> C {
         let open @ NewTransient { file, cookie } = self.file();
         let (dir, name) = (self.dir(), self.name());
-        match self.below(13) {
-            10..=11 => C::SetXattr(SetXattr {
-                inode: self.dir_or_inode(),
-                name: self.xattr(),
-                value: vec![1; self.below(70_000) as usize],
-                mode: [XattrMode::Set, XattrMode::Create, XattrMode::Replace]
-                    [self.below(3) as usize],
-            }),
-            12 => C::RemoveXattr(RemoveXattr {
-                inode: self.dir_or_inode(),
-                name: self.xattr(),
-            }),
-            9 => {
+        match self.below(9) {
+            0..=1 => {
                 let offset = self.offset(bench, file);
                 let certify = [offset, offset.saturating_sub(100_000)];
                 let certify = certify.map(|offset| ExtentProofs {
@@ -416,78 +361,32 @@ impl ChangeGenerator {
                 let content = LastContent::Proofs(certify.into_iter().take(shown).collect());
                 self.publish(open, content, bench)
             }
-            0..=1 => self.publish(open, LastContent::Proofs(Vec::new()), bench),
-            2 if self.below(3) == 0 => C::Reserve(ReserveFiles {
-                dir,
-                count: self.below(5) as u8,
-            }),
-            2 if self.below(3) == 0 => {
+            2..=5 => self.publish(open, LastContent::Proofs(Vec::new()), bench),
+            6 => {
                 let content = LastContent::Inline(self.content());
                 self.publish(open, content, bench)
             }
-            2 if self.below(2) == 0 => C::ReserveName(ReserveName {
+            7 if self.below(2) == 0 => C::Reserve(ReserveFiles {
+                dir,
+                count: self.below(5) as u8,
+            }),
+            7 => C::ReserveName(ReserveName {
                 file,
                 cookie,
                 dir,
                 name,
             }),
-            2 => C::CreateFile(CreateFile {
-                dir,
-                name,
-                replace: self.replace(),
-                attributes: self.attributes(),
-                content: self.content(),
-            }),
-            3 => C::Symlink(CreateSymlink {
-                dir,
-                name,
-                target: self.content(),
-                attributes: self.attributes(),
-            }),
-            4 => C::Unlink(UnlinkFile::new(dir, name)),
-            5 if self.below(6) == 0 => C::AddReference(AddReference {
+            _ => C::AddReference(AddReference {
                 file: self.known(bench, dir, &name),
                 source: EntryName { dir, name },
                 transaction: self.transaction(),
-            }),
-            5 if self.below(3) == 0 => {
-                let new = self.name();
-                C::HardLink(HardLink {
-                    dir,
-                    source: name.clone(),
-                    file: self.known(bench, dir, &name),
-                    over: (self.below(3) == 0).then(|| self.known(bench, dir, &new)),
-                    name: new,
-                })
-            }
-            5 => C::Rename(RenameDentry {
-                dir,
-                source: name,
-                target: self.name(),
-                replace: self.replace(),
-            }),
-            6 => C::SetAttributes(SetAttributes {
-                inode: self.inode(),
-                change: self.attribute_change(),
-            }),
-            7 => C::SetPolicy(SetPolicy {
-                dir,
-                policy: Policy::Stripe(StripePolicy {
-                    stripe_bytes: self.number() as u32,
-                }),
-            }),
-            _ => C::ClearPolicy(ClearPolicy {
-                dir,
-                kind: PolicyKind::Stripe,
             }),
         }
     }
 
     /// The inode that a name refers to. Sometimes another one.
     pub(super) fn known(&mut self, bench: &Bench, dir: InodeId, name: &Name) -> InodeId {
-        let found = bench.lookup(dir, &name.to_string());
-        let guess = self.inode();
-        found.ok().filter(|_| self.below(10) > 0).unwrap_or(guess)
+        bench.guess_inode(&EntryName::new(dir, name.clone()), &mut self.random)
     }
 
     fn publish(
@@ -686,4 +585,75 @@ impl ChangeGenerator {
 
 pub(super) fn dir_of(counter: u64) -> InodeId {
     InodeId::new(InodeKind::Directory, ShardId(0), counter)
+}
+
+fn any_directory(random: &mut Random) -> InodeId {
+    match random.below(8) {
+        0..=3 => InodeId::ROOT,
+        4..=6 => dir_of(random.below(3)),
+        _ => any_inode(random),
+    }
+}
+
+fn any_inode(random: &mut Random) -> InodeId {
+    let kind = random.choose(&[InodeKind::Directory, InodeKind::File, InodeKind::Symlink]);
+    let shard = ShardId(u8::from(random.below(5) == 0));
+    InodeId::new(kind, shard, random.below(8))
+}
+
+fn any_attributes(random: &mut Random) -> NewAttributes {
+    NewAttributes {
+        mode: random.below(0o20000) as u32,
+        mtime: (random.below(2) == 0).then_some(FileTime(-1)),
+        ..NEW
+    }
+}
+
+/// An old version: its directory, its key and its inode.
+type KnownVersion = (InodeId, VersionKey, InodeId);
+
+fn list_versions(bench: &Bench) -> Vec<KnownVersion> {
+    let mut versions = Vec::new();
+    for dir in [InodeId::ROOT, dir_of(1)] {
+        if bench.stat(dir).is_ok() {
+            let found = bench.versions(dir).into_iter();
+            versions.extend(found.map(|version| (dir, version.key, version.inode)));
+        }
+    }
+    versions
+}
+
+/// Invents a version if none is known.
+fn any_version(known: &[KnownVersion], random: &mut Random) -> KnownVersion {
+    random.pick(known).unwrap_or_else(|| {
+        let key = VersionKey {
+            hash: NameHash(values::number(random)),
+            name: values::name(random),
+            created: Time(values::number(random)),
+        };
+        (any_directory(random), key, any_inode(random))
+    })
+}
+
+impl ShardView for Bench {
+    fn draw_directory(&self, random: &mut Random) -> InodeId {
+        any_directory(random)
+    }
+
+    fn draw_inode(&self, random: &mut Random) -> InodeId {
+        random.choose(&[any_directory, any_inode, any_inode])(random)
+    }
+
+    fn draw_version(&self, random: &mut Random) -> (EntryName, InodeId, Time) {
+        let (dir, key, inode) = any_version(&list_versions(self), random);
+        (EntryName::new(dir, key.name), inode, key.created)
+    }
+
+    fn draw_attributes(&self, random: &mut Random) -> NewAttributes {
+        any_attributes(random)
+    }
+
+    fn find_inode(&self, entry: &EntryName) -> Option<InodeId> {
+        self.lookup(entry.dir, &entry.name.to_string()).ok()
+    }
 }

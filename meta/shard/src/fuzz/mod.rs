@@ -232,9 +232,8 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
     bench.allow_dangling_directories();
     let mut files = Vec::new();
     let mut accepted = BTreeMap::new();
-    for counter in 1..3 {
-        bench.create_directory(&format!("d{counter}"), counter);
-    }
+    bench.create_directory("kept", 1); // no change draws this name
+    bench.create_directory("d", 2);
     bench.create_file("a");
     // Chance alone rarely detaches a directory, and some changes need one.
     if seeds.first().is_some_and(|seed| seed % 1_500 == 0) {
@@ -418,18 +417,20 @@ fn marks(target: eggs_proto::shard::RepairTarget, count: usize) -> C {
     })
 }
 
-/// The fuzz test is only useful if each kind of change sometimes succeeds.
+/// The fuzz test is only useful if each kind of change sometimes succeeds. While one has not, the
+/// test adds runs, so that it does not depend on a lucky seed.
 #[test]
 fn fuzzer_gets_every_kind_of_change_accepted() {
-    let seeds: Vec<u64> = (0..30_000).collect();
-    let mut accepted = BTreeMap::new();
-    for part in seeds.chunks(150) {
-        for (kind, times) in run(part).1 {
-            *accepted.entry(kind).or_insert(0) += times;
+    const RUNS_MIN: u64 = 200;
+    const RUNS_MAX: u64 = 2_000;
+    let mut missing = C::KINDS.to_vec();
+    for runs in 1.. {
+        let first = eggs_seeds::shift_seed(runs) * 150;
+        let (_, accepted) = run(&Vec::from_iter(first..first + 150));
+        missing.retain(|kind| !accepted.contains_key(kind));
+        if runs >= RUNS_MIN && missing.is_empty() {
+            return;
         }
-    }
-    for kind in C::KINDS {
-        let times = accepted.get(kind).unwrap_or(&0);
-        assert!(*times > 0, "no {kind} was accepted: does the dice know it?");
+        assert!(runs < RUNS_MAX, "never accepted, or not drawn: {missing:?}");
     }
 }

@@ -1,19 +1,18 @@
-//! Generates commits, drafts, locks, delete markers and discards.
+//! Generates commits, drafts and locks.
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     AbandonedStep, CommitContent, ContentChange, CreateTransient, DelegateDirectories,
     DelegatedAction, DelegatedChange, DelegationBatch, DelegationStage, DestroyTransient,
-    DiscardVersion, DraftAccess, DraftEnding, DraftTerms, EndDraft, ExtentProofs, FinishedFile,
-    KeepOld, LastContent, LockKind, LockRange, LockSpace, MakeSubdirectory, MarkDeleted,
-    MarkerKind, MoveFile, NewContent, NewTransient, PageEdit, PreallocateExtents,
-    RemoveSubdirectory, RenewDraft, Replace, SaveDraft, SetLocks, SettleAbandoned,
-    ShardChange as C, ShardQuery, ShardReply, TraceAncestors, TransientInfo, TransientPage,
-    VisitTransients, WatchFiles,
+    DraftAccess, DraftEnding, DraftTerms, EndDraft, ExtentProofs, FinishedFile, KeepOld,
+    LastContent, LockKind, LockRange, LockSpace, MakeSubdirectory, MoveFile, NewContent,
+    NewTransient, PageEdit, PreallocateExtents, RemoveSubdirectory, RenewDraft, Replace, SaveDraft,
+    SetLocks, SettleAbandoned, ShardChange as C, ShardQuery, ShardReply, TraceAncestors,
+    TransientInfo, WatchFiles,
 };
-use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, QuotaRule, ShardId, Time};
+use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, QuotaRule, ShardId};
 
-use super::generator::ChangeGenerator;
+use super::generator::{ChangeGenerator, dir_of};
 use crate::draft_terms;
 use crate::testing::{Bench, NEW};
 
@@ -101,7 +100,10 @@ impl ChangeGenerator {
             .into(),
             _ => MoveFile {
                 source: entry,
-                target: self.place(),
+                target: match self.below(2) {
+                    0 => EntryName::new(dir_of(1), self.name()),
+                    _ => self.place(),
+                },
                 replace: Replace::Files,
             }
             .into(),
@@ -179,27 +181,6 @@ impl ChangeGenerator {
                 locks: (0..self.below(3)).map(|_| self.range()).collect(),
             }),
         }
-    }
-
-    /// A change of the list of versions of a name.
-    pub(super) fn list_change(&mut self, bench: &Bench) -> C {
-        let (dir, key, old) = self.version();
-        let name = key.name;
-        let current = self.known(bench, dir, &name);
-        if self.below(3) == 0 {
-            return C::MarkDeleted(MarkDeleted {
-                dir,
-                name,
-                expected: (self.below(3) == 0).then_some(current.into()),
-                kind: [MarkerKind::Numbered, MarkerKind::Null][self.below(2) as usize],
-            });
-        }
-        C::DiscardVersion(DiscardVersion {
-            dir,
-            name,
-            inode: [current, old][self.below(2) as usize],
-            since: [Time(0), key.created][self.below(2) as usize],
-        })
     }
 
     fn commit(

@@ -11,7 +11,26 @@ use eggs_proto::{Checksum, InodeId, PAGE_BYTES, QuotaRule, Refusal};
 
 use super::{COPIES, NEW, Outcome, Run};
 use crate::compare::{compare, extents, stat, versions};
-use crate::operation::ContentWay;
+
+/// How content gets into a file.
+#[derive(Clone, Copy, Debug)]
+pub enum ContentWay {
+    Append {
+        bytes: usize,
+    },
+    /// Rewrites the last page and this many before it.
+    Extend {
+        pages: u64,
+    },
+    Replace,
+    /// Edits the file several times. The number decides how.
+    Edit(u64),
+    /// Saves, renews and ends a draft.
+    Draft {
+        replaces: bool,
+        ending: DraftEnding,
+    },
+}
 
 impl Run {
     pub(super) fn commit(

@@ -2,19 +2,17 @@
 
 use eggs_model::{File, Piece};
 use eggs_proto::shard::{
-    BeginSnapshot, DescribeFrozen, JobProgress, NewTransient, ReleaseSnapshot, ShardQuery,
+    BeginSnapshot, CreateSymlink, JobProgress, NewTransient, ReleaseSnapshot, ShardQuery,
     ShardReply, ShareExtents, SharedExtents, SnapshotUpdate, StoreDigests, UpdateSnapshot,
-    VisitSnapshots,
 };
 use eggs_proto::snapshot::{
     FROZEN_BATCH_MAX, RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotOrigin, SnapshotRange,
 };
 use eggs_proto::{InodeId, InodeKind, Name, Refusal};
 
-use super::{Outcome, Run};
+use super::{NEW, Outcome, Run};
 use crate::compare::{is_held, pieces, stat};
 use crate::frozen::{CutFacts, find_frozen};
-use crate::operation::SnapshotStep;
 use crate::recorder::Recorder;
 
 /// More requests than any walk of these tests needs.
@@ -31,22 +29,22 @@ fn pick<T>(all: impl Iterator<Item = T>, which: usize) -> Option<T> {
 }
 
 impl Run {
-    pub(super) fn snapshot(&mut self, step: &SnapshotStep) -> (Outcome, Outcome) {
-        match *step {
-            SnapshotStep::Take { dir, ref name } => match self.begin(self.dir(dir), name) {
-                (Ok(()), Ok(())) => self.record(self.recorders.len() - 1, REQUESTS_MAX),
-                refused => refused,
-            },
-            SnapshotStep::Begin { dir, ref name } => self.begin(self.dir(dir), name),
-            SnapshotStep::Record { which, requests } => self.record(which, requests),
-            SnapshotStep::Finish { which } => self.record(which, REQUESTS_MAX),
-            SnapshotStep::Overtake { which, ref name } => self.overtake(which, name),
-            SnapshotStep::Delete { which } => pick(self.model.snapshots.keys().copied(), which)
-                .map_or(NOTHING, |id| self.delete_snapshot(id)),
-            SnapshotStep::Release { which } => self.release_part(which),
-            SnapshotStep::StoreDigest { which } => self.store_digest(which),
-            SnapshotStep::Clone { which, file } => self.clone_frozen(which, self.file(file)),
+    /// Begins, records and publishes a snapshot.
+    pub(super) fn take_snapshot(&mut self, tree: InodeId, name: &Name) -> (Outcome, Outcome) {
+        match self.begin_snapshot(tree, name) {
+            (Ok(()), Ok(())) => self.finish_snapshot(self.recorders.len() - 1),
+            refused => refused,
         }
+    }
+
+    pub(super) fn finish_snapshot(&mut self, which: usize) -> (Outcome, Outcome) {
+        self.record(which, REQUESTS_MAX)
+    }
+
+    /// Deletes a snapshot, complete or not.
+    pub(super) fn delete_some_snapshot(&mut self, which: usize) -> (Outcome, Outcome) {
+        pick(self.model.snapshots.keys().copied(), which)
+            .map_or(NOTHING, |id| self.delete_snapshot(id))
     }
 
     fn update_snapshot(&mut self, snapshot: SnapshotId, update: SnapshotUpdate) -> Outcome {
@@ -59,7 +57,7 @@ impl Run {
     }
 
     /// Begins a snapshot, and takes its cut.
-    fn begin(&mut self, tree: InodeId, name: &Name) -> (Outcome, Outcome) {
+    pub(super) fn begin_snapshot(&mut self, tree: InodeId, name: &Name) -> (Outcome, Outcome) {
         let expected = self.model.may_begin_snapshot(tree, name);
         let real = self.cluster.change(BeginSnapshot::new(
             tree,
@@ -86,7 +84,7 @@ impl Run {
     }
 
     /// Serves requests of a recorder, whose snapshot may be gone. Publishes it after the last one.
-    fn record(&mut self, which: usize, requests: usize) -> (Outcome, Outcome) {
+    pub(super) fn record(&mut self, which: usize, requests: usize) -> (Outcome, Outcome) {
         let Some(index) = which.checked_rem(self.recorders.len()) else {
             return NOTHING;
         };
@@ -109,7 +107,7 @@ impl Run {
     }
 
     /// Lets an unfinished snapshot expire, and begins the next one. Its recorder does not notice.
-    fn overtake(&mut self, which: usize, name: &Name) -> (Outcome, Outcome) {
+    pub(super) fn overtake(&mut self, which: usize, name: &Name) -> (Outcome, Outcome) {
         let all = self.model.snapshots.iter();
         let unfinished: Vec<_> = all
             .filter(|(_, of)| !of.is_published)
@@ -132,7 +130,7 @@ impl Run {
         if which.is_multiple_of(3) || self.model.may_begin_snapshot(slow.tree, name).is_err() {
             assert_eq!(self.update_snapshot(slow, SnapshotUpdate::Expire), Ok(()));
         }
-        self.begin(slow.tree, name)
+        self.begin_snapshot(slow.tree, name)
     }
 
     /// The snapshots of which the shard keeps a part although no catalog has them.
@@ -154,7 +152,7 @@ impl Run {
     }
 
     /// Sends one request of the collector, which may not be the last one for its snapshot.
-    fn release_part(&mut self, which: usize) -> (Outcome, Outcome) {
+    pub(super) fn release_part(&mut self, which: usize) -> (Outcome, Outcome) {
         let Some(range) = pick(self.deleted_snapshots().into_iter(), which) else {
             return NOTHING;
         };
@@ -184,8 +182,13 @@ impl Run {
     pub fn fill_root(&mut self) {
         self.cluster.checks_invariants = false;
         for number in 0..FROZEN_BATCH_MAX + 100 {
-            let at = self.entry(0, &Name::new(number.to_string()).unwrap());
-            assert_eq!(self.symlink(at), (Ok(()), Ok(())));
+            let symlink = CreateSymlink {
+                dir: InodeId::ROOT,
+                name: Name::new(number.to_string()).unwrap(),
+                target: b"target".to_vec(),
+                attributes: NEW,
+            };
+            assert_eq!(self.apply_simple(symlink.into()), (Ok(()), Ok(())));
         }
         self.cluster.checks_invariants = true;
     }
@@ -205,7 +208,7 @@ impl Run {
         pick(files, which)
     }
 
-    fn store_digest(&mut self, which: usize) -> (Outcome, Outcome) {
+    pub(super) fn store_digest(&mut self, which: usize) -> (Outcome, Outcome) {
         let Some((frozen, facts)) = self.frozen_file(which) else {
             return NOTHING;
         };
@@ -223,7 +226,11 @@ impl Run {
     }
 
     /// Appends the extents of a frozen file to a transient one.
-    fn clone_frozen(&mut self, which: usize, target: NewTransient) -> (Outcome, Outcome) {
+    pub(super) fn clone_frozen(
+        &mut self,
+        which: usize,
+        target: NewTransient,
+    ) -> (Outcome, Outcome) {
         let NewTransient { file, cookie } = target;
         let (Some((from, _)), Some(transient @ File::Transient { .. })) =
             (self.frozen_file(which), self.model.files.get(&file))

@@ -3,7 +3,6 @@
 use super::{NEW, Outcome, Run, SCHEME, missing_file};
 use crate::cluster::proof_of;
 use crate::compare::stat;
-use crate::operation::Becomes;
 use eggs_model::{Entry, File, Piece, Target};
 use eggs_proto::shard::{
     AbortTransient, AddExtent, AddHole, AddInline, CertifyExtent, CreateTransient,
@@ -12,6 +11,16 @@ use eggs_proto::shard::{
     ShardChange as C, ShardReply, ShareExtents, StartedFile,
 };
 use eggs_proto::{Checksum, ExtentLayout, InodeId, StorageClass};
+
+/// The target of a transient file.
+#[derive(Clone, Copy, Debug)]
+pub enum Becomes {
+    File(Replace),
+    /// The next version of the current file, or of another inode.
+    Version {
+        right: bool,
+    },
+}
 
 impl Run {
     pub(super) fn start(&mut self, dir: InodeId) -> (Outcome, Outcome) {

@@ -1,5 +1,5 @@
-//! Random numbers of the simulation: SplitMix64 (Steele, Lea and Flood, OOPSLA 2014). Seeds in
-//! tests depend on this algorithm.
+//! Random numbers: SplitMix64 (Steele, Lea and Flood, OOPSLA 2014). Seeds in tests depend on this
+//! algorithm.
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
@@ -41,6 +41,11 @@ impl Random {
     /// A random element of a list, or `None` if it is empty.
     pub fn pick<T: Clone>(&mut self, list: &[T]) -> Option<T> {
         list.get(self.below(list.len() as u64) as usize).cloned()
+    }
+
+    /// A random element of a list that is not empty.
+    pub fn choose<T: Clone>(&mut self, list: &[T]) -> T {
+        self.pick(list).expect("the list is not empty")
     }
 
     /// A random index. Probabilities are proportional to the weights. Returns 0 if all weights are
