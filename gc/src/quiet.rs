@@ -1,4 +1,4 @@
-//! Spares idle shards the collector's polls (ADR 108).
+//! Spares idle shards the collector's polls (`docs/design/performance.md`).
 //!
 //! A query to a quiesced group needs a quorum. So each round first asks the servers which of their
 //! shards are quiesced, and at which entry. Such a shard would repeat its last answer.

@@ -32,7 +32,7 @@ CALLS, ATTEMPTS = 200, 3
 # After a change of a directory, Linux 6.18 forgets its mode, and asks for it before the next path leads through it. Linux 7.3 keeps
 # the mode. No mount can save this request.
 KERNEL_FORGETS_MODE = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]] < [7, 3]
-# Linux 7.3 reads a record in one request if the mount could raise the size of requests, which needs root (ADR 129).
+# Linux 7.3 reads a record in one request if the mount could raise the size of requests, which needs root (`docs/design/performance.md`).
 KERNEL_READS_RECORDS_WHOLE = not KERNEL_FORGETS_MODE and os.access("/proc/sys/fs/fuse/max_pages_limit", os.W_OK)
 
 
@@ -117,7 +117,7 @@ def pack_numpy(meter, top):
 
 def whole_jobs(meter, top):
     jobs = pack_numpy(meter, top)
-    # The kernel asks for the mode before each `chown`, to clear set-id bits (ADR 106).
+    # The kernel asks for the mode before each `chown`, to clear set-id bits (`docs/design/performance.md`).
     meter.job("tar x", (3850, 400, 3852, 22_000 + jobs.files), jobs.unpack, changes=jobs.files)
     # The kernel forgets a tree that another client has moved, so the first import is cold.
     run(f"eggscli mv /{top.name}/site /{top.name}/moved && ! test -e {jobs.site}")

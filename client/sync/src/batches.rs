@@ -1,4 +1,5 @@
-//! Reads a directory of any size in batches, in the order of its names (ADR 134).
+//! Reads a directory of any size in batches, in the order of its names
+//! (`docs/design/performance.md`).
 //!
 //! Each kind of directory lists in an order of its own. So a copy first sorts the whole listing,
 //! in temporary files if it is large. It looks at a local entry only when its batch is due.

@@ -1,4 +1,4 @@
-//! Collections that hold many records in little memory (ADR 134).
+//! Collections that hold many records in little memory (`docs/design/performance.md`).
 //!
 //! [`MergeSort`] sorts records in temporary files, which the caller provides. [`PackedMap`] holds
 //! the entries of a table that are not in use. It saves memory by delta encoding: it stores only

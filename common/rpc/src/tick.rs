@@ -1,4 +1,4 @@
-//! One timer for all periodic work of a process (ADR 109).
+//! One timer for all periodic work of a process (`docs/design/performance.md`).
 //!
 //! A wake-up costs an idle process more than the work that follows it. So each loop wakes at the
 //! multiples of its period on the monotonic clock, and loops wake together. All processes of a host

@@ -1,5 +1,5 @@
 //! The leader's memory of heartbeats. It completes each one, and logs only what has changed
-//! (ADR 109). Pure: no clock, no network.
+//! (`docs/design/performance.md`). Pure: no clock, no network.
 //!
 //! **Invariant:** a report counts as logged only while the state has its checksum. So the next
 //! heartbeat makes up for a lost proposal, a late registration, or another leader.

@@ -1,4 +1,5 @@
-//! What reads of large files and of cached ones cost the block servers (ADR 129).
+//! What reads of large files and of cached ones cost the block servers
+//! (`docs/design/performance.md`).
 
 use std::fs;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Lets a long-lived program shrink the caches of its client while they are idle (ADR 134).
+//! Lets a long-lived program shrink the caches of its client while they are idle
+//! (`docs/design/performance.md`).
 
 use eggs_collections::PackedMap;
 

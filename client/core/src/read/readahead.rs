@@ -1,4 +1,5 @@
-//! Decides which ranges of a file to fetch ahead, and which of them to keep (ADR 107).
+//! Decides which ranges of a file to fetch ahead, and which of them to keep
+//! (`docs/design/performance.md`).
 //!
 //! A *run* is a series of sequential reads. The window of the first run is twice its length, up to
 //! a limit. A reader that has jumped gets no window until its run is longer than a random read.

@@ -1,4 +1,4 @@
-//! Where work on trees sorts the entries of a large directory (ADR 134).
+//! Where work on trees sorts the entries of a large directory (`docs/design/performance.md`).
 
 use std::io::Cursor;
 

@@ -1,4 +1,4 @@
-//! Shrinks the tables of the mount after a walk (ADR 134).
+//! Shrinks the tables of the mount after a walk (`docs/design/performance.md`).
 //!
 //! The kernel forgets inodes only when the whole host lacks memory, and it cannot reclaim that of
 //! the daemon. A busy mount packs only at a limit, because it would unpack the same entries again.

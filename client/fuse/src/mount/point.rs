@@ -18,7 +18,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(5);
 const DEAD_MAX: usize = 16;
 /// How much the kernel reads ahead, in KiB; its own limit for FUSE is 128. A random fault in a
 /// mapping fetches this much, too. The client reads further ahead when a program reads in order.
-/// ADR 107 has the measurement.
+/// `docs/design/performance.md` has the measurement.
 const READ_AHEAD_KIB: u32 = 256;
 
 /// Makes sure that the mount point is an empty directory without a working mount.

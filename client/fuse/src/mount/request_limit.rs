@@ -1,4 +1,4 @@
-//! Gets the mount larger requests than the kernel allows by default (ADR 129).
+//! Gets the mount larger requests than the kernel allows by default (`docs/design/performance.md`).
 //!
 //! If a `read` spans more pages than one request, Linux takes it for the start of a stream, and
 //! fetches two further requests. By default, that happens to each unaligned record of 1 MiB.

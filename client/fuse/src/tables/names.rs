@@ -5,7 +5,7 @@
 //!
 //! **Invariant:** an entry lives as long as the kernel remembers a node of the inode (lookups minus
 //! forgets), unless the packed entries exceed their limit. Then the table drops the oldest ones,
-//! and treats them like those that a crash has lost (ADR 134).
+//! and treats them like those that a crash has lost (`docs/design/performance.md`).
 //!
 //! **Invariant:** an inode is either packed or in use. Each access unpacks it first.
 

@@ -115,7 +115,8 @@ impl Announcer {
     }
 }
 
-/// Leaves out of each heartbeat what the leader of the registry has already (ADR 109).
+/// Leaves out of each heartbeat what the leader of the registry has already
+/// (`docs/design/performance.md`).
 #[derive(Debug)]
 pub struct HeartbeatSender {
     version: u64,

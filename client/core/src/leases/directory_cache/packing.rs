@@ -1,4 +1,5 @@
-//! Packs idle directories and files, so that a later use finds them as they were (ADR 134).
+//! Packs idle directories and files, so that a later use finds them as they were
+//! (`docs/design/performance.md`).
 //!
 //! Dropping them would cost the next epoch of a training job a query for each sample that no page
 //! of names covers.

@@ -59,8 +59,9 @@ impl TypedRequest for ReportMetricsAddress {
     type Reply = ();
 }
 
-/// Reports that a process is alive, and what has changed (ADR 109). Refused with `NotFound` if the
-/// process has to register again, and with `Changed` if the leader lacks the version `since`.
+/// Reports that a process is alive, and what has changed (`docs/design/performance.md`). Refused
+/// with `NotFound` if the process has to register again, and with `Changed` if the leader lacks the
+/// version `since`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
     /// With `since`, this has no groups, and only the disks whose figures have changed.

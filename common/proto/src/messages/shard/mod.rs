@@ -148,7 +148,7 @@ pub enum ShardRequest {
     ReadLog(ReadLogRequest),
 }
 
-/// A shard whose leader has had no change for a while (ADR 108).
+/// A shard whose leader has had no change for a while (`docs/design/performance.md`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuietShard {
     pub shard: ShardId,
@@ -156,7 +156,7 @@ pub struct QuietShard {
     pub applied: u64,
 }
 
-/// When the leader writes a change into its log (ADR 106).
+/// When the leader writes a change into its log (`docs/design/performance.md`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Urgency {
     /// A program waits for it.
