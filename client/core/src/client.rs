@@ -1,7 +1,6 @@
 //! The client handle and the state that all operations share.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, Deadline};
@@ -12,17 +11,15 @@ use tokio::runtime::Handle;
 
 use crate::cache::ReadCache;
 use crate::config::ClientConfig;
+use crate::disks::DiskClient;
 use crate::error::ClientError;
-use crate::flow::LinkFlow;
-use crate::frozen_cache::FrozenCache;
-use crate::health::DiskHealth;
-use crate::leases::{ChangeQueue, DirectoryLeases};
+use crate::last_use::ReadReports;
 use crate::memory_pool::MemoryPool;
-use crate::namespace::{DirectoryPlacement, PolicyCache, StatisticsCache};
+use crate::metadata::MetadataCache;
+use crate::namespace::{DirectoryPlacement, QuotaCache, StatisticsCache};
 use crate::path::PathStart;
-use crate::places::FilePlaces;
-use crate::read::{BufferPool, ReadLatency};
-use crate::reports::DamageReports;
+use crate::read::BufferPool;
+use crate::shards::ShardClient;
 use crate::write::{BlockQueues, ChunkPool, InodePools, PreallocationPools};
 
 /// A connection to one EggsFS cluster. Clones share connections, caches and memory limits.
@@ -39,37 +36,29 @@ pub struct Client {
     pub(crate) quota_rule: QuotaRule,
 }
 
+/// The parts that the clones of a client share. Each has its own state, and none knows the others
+/// unless it holds them.
 pub(crate) struct Inner {
     pub(crate) config: ClientConfig,
     pub(crate) cluster: ClusterClient,
-    pub(crate) disk_health: DiskHealth,
-    pub(crate) reports: DamageReports,
-    pub(crate) read_reports: crate::last_use::ReadReports,
-    pub(crate) latencies: ReadLatency,
-    pub(crate) policies: PolicyCache,
-    pub(crate) quotas: crate::namespace::QuotaCache,
+    pub(crate) runtime: Handle,
+
+    pub(crate) shards: Arc<ShardClient>,
+    pub(crate) metadata: Arc<MetadataCache>,
+    pub(crate) quotas: QuotaCache,
     pub(crate) statistics: StatisticsCache,
+    pub(crate) placement: DirectoryPlacement,
+    pub(crate) start: PathStart,
+
+    pub(crate) disks: Arc<DiskClient>,
+    pub(crate) block_queues: Arc<BlockQueues>,
+    pub(crate) read_reports: Arc<ReadReports>,
     pub(crate) inode_pools: InodePools,
     pub(crate) preallocation_pools: PreallocationPools,
-    pub(crate) downloads: LinkFlow,
-    pub(crate) uploads: LinkFlow,
+
     pub(crate) memory: MemoryPool,
     pub(crate) chunks: Arc<ChunkPool>,
     pub(crate) buffers: BufferPool,
-    pub(crate) runtime: Handle,
-    pub(crate) leases: DirectoryLeases,
-    pub(crate) frozen: FrozenCache,
-    /// Only of a mount.
-    pub(crate) queue: OnceLock<Arc<dyn ChangeQueue>>,
-    pub(crate) placement: DirectoryPlacement,
-    pub(crate) block_queues: BlockQueues,
-    pub(crate) start: PathStart,
-    /// Only of a restricted client.
-    pub(crate) places: Option<FilePlaces>,
-    /// Random per client, so that different clients prefer different replicas.
-    replica_seed: u64,
-    sequence: AtomicU64,
-    pub(crate) weak_self: std::sync::Weak<Inner>,
 }
 
 impl Client {
@@ -129,33 +118,25 @@ impl Client {
         let timeout = config.timeout;
         let cluster = ClusterClient::new(rpc, config.registry.clone());
         let start = PathStart::new(&config.credentials, config.root.as_deref())?;
-        let inner = Arc::new_cyclic(|weak_self| Inner {
-            quotas: Default::default(),
-            cluster,
-            disk_health: DiskHealth::default(),
-            reports: DamageReports::default(),
-            read_reports: Default::default(),
-            latencies: ReadLatency::default(),
-            policies: PolicyCache::default(),
+        let shards = Arc::new(ShardClient::new(cluster.clone(), &config));
+        let disks = Arc::new(DiskClient::new(cluster.clone(), &config));
+        let inner = Arc::new(Inner {
+            runtime: Handle::current(),
+            metadata: Arc::new(MetadataCache::new(shards.clone(), &config)),
+            shards,
+            quotas: QuotaCache::default(),
             statistics: StatisticsCache::default(),
+            placement: DirectoryPlacement::default(),
+            start,
+            block_queues: Arc::new(BlockQueues::new(disks.clone())),
+            disks,
+            read_reports: Arc::new(ReadReports::new(cluster.clone(), &config)),
             inode_pools: InodePools::default(),
             preallocation_pools: PreallocationPools::default(),
-            downloads: LinkFlow::default(),
-            uploads: LinkFlow::default(),
             memory: MemoryPool::new(config.memory_bytes),
             chunks: ChunkPool::new(config.memory_bytes / 8),
             buffers: BufferPool::new(config.memory_bytes / 8),
-            runtime: Handle::current(),
-            leases: DirectoryLeases::new(),
-            frozen: FrozenCache::default(),
-            queue: OnceLock::new(),
-            placement: DirectoryPlacement::default(),
-            block_queues: BlockQueues::default(),
-            start,
-            places: config.credentials.identity().map(|_| FilePlaces::default()),
-            replica_seed: rand::random(),
-            sequence: AtomicU64::new(1),
-            weak_self: weak_self.clone(),
+            cluster,
             config,
         });
         Ok(Self {
@@ -271,7 +252,7 @@ impl Client {
 
     /// Returns a new unique request id, for messages that carry one in their body.
     pub fn next_request_id(&self) -> RequestId {
-        self.inner.next_request_id()
+        self.inner.shards.next_request_id()
     }
 
     pub(crate) fn timeout(&self) -> Duration {
@@ -281,30 +262,7 @@ impl Client {
     pub(crate) fn deadline(&self) -> Deadline {
         Deadline::after(self.timeout)
     }
-}
 
-impl Inner {
-    pub(crate) fn next_request_id(&self) -> RequestId {
-        RequestId {
-            client: self.leases.client_id(),
-            sequence: self.sequence.fetch_add(1, Ordering::Relaxed),
-        }
-    }
-
-    /// Returns the replica to start with for reads of `subject`. One client always starts with the
-    /// same replica, whose caches then know the subject. Other clients start elsewhere.
-    pub(crate) fn preferred_replica(&self, subject_id: u64) -> usize {
-        let mixed = (subject_id ^ self.replica_seed).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        usize::from((mixed >> 48) as u16)
-    }
-
-    /// Returns a handle for background tasks; `None` while the last client is being dropped.
-    pub(crate) fn shared_handle(&self) -> Option<Arc<Self>> {
-        self.weak_self.upgrade()
-    }
-}
-
-impl Client {
     /// Returns true if both are clones of one client, so that their inode numbers mean the same.
     pub fn is_clone_of(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.inner, &other.inner)

@@ -105,7 +105,17 @@
 //! **Invariant:** the client repeats a change under the same request id until it knows the answer.
 //! So the change happens at most once.
 //!
-//! Read `client.rs` first.
+//! # Inside
+//!
+//! Read `client.rs` first. A [`Client`] is a handle to parts that have their own state and do not
+//! know it. Its methods, one file for each operation, combine these parts.
+//!
+//! | part | what it does | what it uses |
+//! |---|---|---|
+//! | `leases` | caches leased directories, and follows the client's own changes | |
+//! | `shards` | sends queries and changes until a shard decides | `leases` |
+//! | `metadata` | answers from leases and caches, or else asks | `shards` |
+//! | `disks` | sends requests to disks, and remembers which are slow or failing | `flow` |
 
 #![warn(missing_docs, clippy::missing_errors_doc)]
 
@@ -117,22 +127,21 @@ mod client;
 mod config;
 pub mod credentials;
 mod cut;
+mod disks;
 mod error;
 mod flow;
-mod frozen_cache;
-mod health;
 mod last_use;
 mod leases;
 pub mod maintenance;
 mod memory_cache;
 mod memory_pool;
+mod metadata;
 mod namespace;
 mod path;
-mod places;
 mod raw;
 mod read;
 mod read_from;
-mod reports;
+mod shards;
 pub mod snapshot;
 mod tree;
 mod write;
@@ -148,15 +157,15 @@ pub use config::ClientConfig;
 pub use cut::{ConsistentCut, CutPurpose, PinnedGroups};
 pub use error::{ClientError, ClosedReason};
 pub use last_use::{SurveyObserver, UnusedEntry, UnusedSearch};
-pub use leases::{ChangeQueue, QueueNeed, boot_time};
+pub use leases::boot_time;
+pub use metadata::POLICY_LIFETIME;
 pub use namespace::{
-    ClassStatistics, CommitTurn, POLICY_LIFETIME, RenameEntry, Statistics, own_attributes,
-    was_published,
+    ClassStatistics, CommitTurn, RenameEntry, Statistics, own_attributes, was_published,
 };
 pub use path::{FollowLast, NewEntry, PathVersions, Resolved, Versions, WayDirectory};
-pub use raw::shard::shard_reply;
 pub use read::{FileReader, RebuiltBlock, SeekTarget};
 pub use read_from::{NotAReplica, ReadFrom};
+pub use shards::{ChangeQueue, QueueNeed, shard_reply};
 pub use tree::{
     EntryPath, OptionalResult, PathCause, PathContext, PathError, RemovalCounts, RunMode,
     TREE_SCRATCH, TreeEntry, TreeOptions, TreeWalk, Undeleted, fold_in_batches, fold_tree,

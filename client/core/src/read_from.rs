@@ -34,6 +34,23 @@ impl FromStr for ReadFrom {
     }
 }
 
+/// Spreads clients over replicas. For one subject, a client always starts with the same replica,
+/// whose caches then know the subject. Other clients start elsewhere.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReplicaPreference(u64);
+
+impl ReplicaPreference {
+    pub(crate) fn random() -> Self {
+        Self(rand::random())
+    }
+
+    /// Returns a number that the caller takes modulo the number of replicas.
+    pub(crate) fn first_for(self, subject_id: u64) -> usize {
+        let mixed = (subject_id ^ self.0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        usize::from((mixed >> 48) as u16)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

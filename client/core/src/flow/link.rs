@@ -200,6 +200,10 @@ impl Client {
         work: impl Future<Output = T>,
     ) -> Option<T> {
         let deadline = IdleDeadline::new(eggs_cluster::Deadline::after(timeout));
-        self.inner.uploads.wait_while_busy(&deadline, work).await
+        self.inner
+            .disks
+            .uploads
+            .wait_while_busy(&deadline, work)
+            .await
     }
 }

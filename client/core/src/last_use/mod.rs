@@ -56,7 +56,7 @@ impl Client {
             return Ok(None);
         }
         let trees = self.tracked_trees().await?;
-        let mut above = self.inner.ancestors(dir, self.deadline()).await?;
+        let mut above = self.inner.metadata.ancestors(dir, self.deadline()).await?;
         Ok(above.find_map(|dir| trees.iter().find(|tree| tree.dir == dir).copied()))
     }
 }

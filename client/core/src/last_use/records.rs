@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use crate::raw::shard::shard_reply;
+use crate::shards::shard_reply;
 use eggs_cluster::GroupCall;
 use eggs_proto::last_use::{LastUse, UseFingerprint, UseGrain, UseRecord, whole_shard};
 use eggs_proto::shard::{
@@ -17,7 +17,7 @@ use futures::future::try_join_all;
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::QUERY_ATTEMPT;
+use crate::shards::QUERY_ATTEMPT;
 
 /// A subject, and its fingerprint if the caller knows the facts.
 pub(super) type SeenSubject = (InodeId, Option<UseFingerprint>);

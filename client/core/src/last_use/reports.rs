@@ -9,16 +9,18 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_cluster::{Deadline, GroupCall};
+use eggs_cluster::{ClusterClient, Deadline, GroupCall};
 use eggs_proto::last_use::{USE_BATCH_MAX, UseGrain};
 use eggs_proto::shard::{ReadLogRequest, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{InodeId, ShardId};
 use futures::future::join_all;
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-use crate::client::{Client, Inner};
-use crate::raw::CHANGE_ATTEMPT;
+use crate::client::Client;
+use crate::config::ClientConfig;
+use crate::shards::CHANGE_ATTEMPT;
 
 /// The time between two rounds of queued reports.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -27,8 +29,15 @@ const ROUND_TIMEOUT: Duration = Duration::from_secs(5);
 /// Most files that the client remembers as reported, for 5 MB. Then it reports them again.
 const RECENT_MAX: usize = 1 << 18;
 
-#[derive(Debug, Default)]
-pub(crate) struct ReadReports(Mutex<ReportState>);
+pub(crate) struct ReadReports {
+    cluster: ClusterClient,
+    runtime: Handle,
+    /// How long a reader waits for the report of its file.
+    timeout: Duration,
+    /// False if the program reports its reads itself.
+    is_automatic: bool,
+    state: Mutex<ReportState>,
+}
 
 #[derive(Debug, Default)]
 struct ReportState {
@@ -59,41 +68,52 @@ impl Client {
     /// [`ClientConfig::reports_reads`](crate::ClientConfig::reports_reads) off, because it answers
     /// reads from a cache of its own. Without a policy on use, it does nothing.
     pub fn note_read(&self, file: InodeId) {
-        if self.inner.claim_report(file) {
-            self.inner.queue_report(file);
+        if self.inner.read_reports.claim_report(file) {
+            self.inner.read_reports.queue_report(file);
         }
     }
 
     /// Sends the reports that [`Client::note_read`] has queued, before the program ends. It gives
     /// up after five seconds.
     pub async fn flush_reads(&self) {
-        self.inner.send_queued().await;
+        self.inner.read_reports.send_queued().await;
     }
 }
 
-impl Inner {
+impl ReadReports {
+    /// Background tasks run on the current runtime.
+    pub(crate) fn new(cluster: ClusterClient, config: &ClientConfig) -> Self {
+        Self {
+            cluster,
+            runtime: Handle::current(),
+            timeout: config.timeout,
+            is_automatic: config.reports_reads,
+            state: Mutex::default(),
+        }
+    }
+
     /// Returns true if the caller has to report a read of the file.
     pub(crate) fn claim_report(&self, file: InodeId) -> bool {
-        let claim = |grain| (self.read_reports.0.lock()).claim_report(file, grain, Instant::now());
+        let claim = |grain| (self.state.lock()).claim_report(file, grain, Instant::now());
         self.cluster.heard_use_grain().is_some_and(claim)
     }
 
     /// Reports a use that reads no bytes: that of an empty file, or of a symlink.
-    pub(crate) async fn report_use(&self, inode: InodeId) {
-        if self.config.reports_reads && self.claim_report(inode) {
+    pub(crate) async fn report_use(self: &Arc<Self>, inode: InodeId) {
+        if self.is_automatic && self.claim_report(inode) {
             Box::pin(self.report_read(inode)).await;
         }
     }
 
     /// Reports a read, and waits for that unless the shard has already failed to answer in time. If
     /// the caller drops the future, the report is queued.
-    pub(crate) fn report_read(&self, file: InodeId) -> impl Future<Output = ()> {
-        let is_failing = (self.read_reports.0.lock().queued).contains_key(&file.shard());
+    pub(crate) fn report_read(self: &Arc<Self>, file: InodeId) -> impl Future<Output = ()> {
+        let is_failing = (self.state.lock().queued).contains_key(&file.shard());
         let queue = QueueOnDrop(self, file);
         async move {
             if !is_failing
                 && self
-                    .send_report(file.shard(), vec![file], self.config.timeout)
+                    .send_report(file.shard(), vec![file], self.timeout)
                     .await
             {
                 std::mem::forget(queue);
@@ -101,13 +121,11 @@ impl Inner {
         }
     }
 
-    fn queue_report(&self, file: InodeId) {
-        let mut state = self.read_reports.0.lock();
+    fn queue_report(self: &Arc<Self>, file: InodeId) {
+        let mut state = self.state.lock();
         state.queued.entry(file.shard()).or_default().insert(file);
-        if !std::mem::replace(&mut state.is_sending, true)
-            && let Some(inner) = self.shared_handle()
-        {
-            self.runtime.spawn(inner.send_until_empty());
+        if !std::mem::replace(&mut state.is_sending, true) {
+            self.runtime.spawn(Arc::clone(self).send_until_empty());
         }
     }
 
@@ -115,7 +133,7 @@ impl Inner {
         loop {
             tokio::time::sleep(PAUSE).await;
             self.send_queued().await;
-            let mut state = self.read_reports.0.lock();
+            let mut state = self.state.lock();
             state.is_sending = !state.queued.is_empty();
             if !state.is_sending {
                 return;
@@ -124,13 +142,13 @@ impl Inner {
     }
 
     async fn send_queued(&self) {
-        let queued = self.read_reports.0.lock().queued.clone();
+        let queued = self.state.lock().queued.clone();
         let send_all = async |(shard, files): (ShardId, HashSet<InodeId>)| {
             for batch in Vec::from_iter(files).chunks(USE_BATCH_MAX) {
                 if !self.send_report(shard, batch.to_vec(), ROUND_TIMEOUT).await {
                     return;
                 }
-                let mut state = self.read_reports.0.lock();
+                let mut state = self.state.lock();
                 let mut left = state.queued.remove(&shard).unwrap_or_default();
                 left = &left - &batch.iter().copied().collect();
                 state
@@ -151,7 +169,7 @@ impl Inner {
     }
 }
 
-struct QueueOnDrop<'a>(&'a Inner, InodeId);
+struct QueueOnDrop<'a>(&'a Arc<ReadReports>, InodeId);
 
 impl Drop for QueueOnDrop<'_> {
     fn drop(&mut self) {

@@ -10,7 +10,6 @@ use super::directory_cache::{
     CoveredFile, DirectoryEffect, NameState, QueryStamp, RemovedDirectory,
 };
 use super::{DirectoryLeases, boot_time};
-use crate::client::Inner;
 use crate::error::ClientError;
 
 /// What a change may alter.
@@ -49,7 +48,7 @@ impl PendingChange<'_> {
             return; // the drop clears the whole cache
         }
         self.is_over = true;
-        let mut state = self.leases.0.lock();
+        let mut state = self.leases.lock();
         if state.client != self.client {
             return; // the cache was dropped since then
         }
@@ -202,7 +201,7 @@ impl ChangeScope {
     }
 }
 
-impl Inner {
+impl DirectoryLeases {
     /// Registers a change before it is sent. Returns `None` if no lease covers what it affects.
     pub(crate) fn begin_change(&self, change: &C) -> Option<PendingChange<'_>> {
         let scope = ChangeScope::of_change(change);
@@ -222,7 +221,7 @@ impl Inner {
             | CdcOperation::SetAside { .. } => (None, None),
         };
         let gone = removed.map_or(RemovedDirectory::None, |entry| {
-            let state = self.leases.0.lock();
+            let state = self.lock();
             state
                 .cache
                 .directory_at(boot_time(), entry.dir, &entry.name)
@@ -236,7 +235,7 @@ impl Inner {
     }
 
     fn register_change(&self, mut scope: ChangeScope) -> PendingChange<'_> {
-        let state = &mut *self.leases.0.lock();
+        let state = &mut *self.lock();
         let cache = &mut state.cache;
         let source = scope.source.as_ref();
 
@@ -251,7 +250,7 @@ impl Inner {
             cache.begin_file(file);
         }
         PendingChange {
-            leases: &self.leases,
+            leases: self,
             client: state.client,
             scope,
             begun,

@@ -1,16 +1,14 @@
 //! Creating, removing and describing directories.
-
-use eggs_cluster::Deadline;
 use eggs_proto::cdc::{CdcOperation, EntryName, RemovalCondition};
 use eggs_proto::shard::{
-    DescribeAtLevel, DirectoryInfo, MakeSubdirectory, NewTransient, RemoveSubdirectory,
+     DirectoryInfo, MakeSubdirectory, NewTransient, RemoveSubdirectory,
 };
 use eggs_proto::{
     AclKind, EncodedAcl, InodeId, InodeKind, KEPT_SETTINGS, Name, NewAttributes, Ownership,
     Refusal, ShardId,
 };
 
-use crate::client::{Client, Inner};
+use crate::client::{Client, };
 use crate::error::ClientError;
 
 impl Client {
@@ -77,7 +75,7 @@ impl Client {
                 })
                 .await;
         }
-        made.inspect(|dir| self.inner.note_new_directory(parent, *dir))
+        made.inspect(|dir| self.note_new_directory(parent, *dir))
     }
 
     /// Reserves the number of a directory that the holder of a delegation makes in its memory.
@@ -93,8 +91,7 @@ impl Client {
             return Ok(None);
         }
         let (file, cookie) = self.reserved_file(parent.shard(), parent).await?;
-        self.inner
-            .note_new_directory(parent, file.to_subdirectory());
+        self.note_new_directory(parent, file.to_subdirectory());
         Ok(Some(NewTransient { file, cookie }))
     }
 
@@ -132,10 +129,11 @@ impl Client {
         }
         let name = name.clone();
         let entry = EntryName { dir, name };
-        let found = match self.inner.leased_inode(&entry) {
+        let found = match self.inner.metadata.leased_inode(&entry) {
             Some(known) => Some(known),
             None => match self
                 .inner
+                .metadata
                 .query_name(dir, &entry.name, self.deadline())
                 .await
             {
@@ -163,24 +161,17 @@ impl Client {
     /// # Errors
     /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn directory_info(&self, dir: InodeId) -> Result<DirectoryInfo, ClientError> {
-        self.inner.fetch_directory(dir, self.deadline()).await
+        self.inner
+            .metadata
+            .fetch_directory(dir, self.deadline())
+            .await
     }
 }
 
-impl Inner {
+impl Client {
     fn note_new_directory(&self, parent: InodeId, dir: InodeId) {
-        self.placement.note_directory(parent, dir);
-        self.policies.note_inheritance(dir, parent);
-        self.learn_own_directory(dir);
-    }
-
-    pub(crate) async fn fetch_directory(
-        &self,
-        dir: InodeId,
-        deadline: Deadline,
-    ) -> Result<DirectoryInfo, ClientError> {
-        let level = self.cluster.map().level;
-        let query = DescribeAtLevel { dir, level };
-        self.query(dir.shard(), query, deadline).await
+        self.inner.placement.note_directory(parent, dir);
+        self.inner.metadata.policies.note_inheritance(dir, parent);
+        self.inner.metadata.learn_own_directory(dir);
     }
 }

@@ -43,7 +43,10 @@ impl Client {
     ) -> Result<ListingPage, ClientError> {
         let limit = limit.clamp(1, LIST_ENTRIES_MAX);
         let query = ListDirectory { dir, after, limit };
-        self.inner.query_cached(dir, query, self.deadline()).await
+        self.inner
+            .metadata
+            .query_cached(dir, query, self.deadline())
+            .await
     }
 
     /// Like [`Client::list`], but fetches the attributes of all entries.

@@ -1,12 +1,16 @@
 //! Operations on names, one per file.
 
 mod attributes;
+mod delegation;
 mod directory;
 mod extents;
 mod hard_link;
 mod history;
+mod leased;
 mod listing;
+mod packing;
 mod placement;
+mod places;
 
 mod locks;
 mod lookup;
@@ -25,14 +29,11 @@ mod versions;
 mod xattr;
 
 pub use attributes::own_attributes;
-pub(crate) use extents::ExtentSource;
 pub use history::was_published;
 pub(crate) use history::{held_at, is_kept};
 
 pub use locks::CommitTurn;
 pub(crate) use placement::DirectoryPlacement;
-pub use policy::POLICY_LIFETIME;
-pub(crate) use policy::PolicyCache;
 pub(crate) use quota::QuotaCache;
 pub use rename::RenameEntry;
 pub(crate) use statistics::StatisticsCache;

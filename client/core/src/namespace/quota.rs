@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::raw::shard::shard_reply;
+use crate::shards::shard_reply;
 use eggs_cluster::{ExpiringMap, GroupCall};
 use eggs_proto::registry::SetQuota;
 use eggs_proto::shard::{ListEntry, ShardCall, ShardRequest};
@@ -12,8 +12,8 @@ use eggs_proto::{DEPTH_MAX, InodeId, Name, QuotaCharge, QuotaLimits, QuotaUse, R
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::leases::QueueNeed;
-use crate::raw::QUERY_ATTEMPT;
+use crate::shards::QUERY_ATTEMPT;
+use crate::shards::QueueNeed;
 
 /// For how long a writer uses the quotas that a shard has told.
 const QUOTAS_LIFETIME: Duration = Duration::from_millis(500);
@@ -35,7 +35,10 @@ impl Client {
             return Ok(Vec::new());
         }
         let dir = self.quota_source(dir);
-        self.inner.await_queue(QueueNeed::Existence(dir)).await;
+        self.inner
+            .shards
+            .await_queue(QueueNeed::Existence(dir))
+            .await;
         let (shard, request) = (dir.shard(), ShardRequest::Quotas(dir));
         let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
         let reply = Box::pin(self.inner.cluster.call_group(&call, self.deadline()));
@@ -67,9 +70,10 @@ impl Client {
         let has_quota = |dir| self.map().quotas.iter().any(|quota| quota.dir == dir);
         let go_up = |at: &InodeId| {
             self.inner
+                .shards
                 .delegation_holder(at.shard())
                 .filter(|_| at.is_subdirectory() && !has_quota(*at))?;
-            self.inner.policies.recent_parent(*at)
+            self.inner.metadata.policies.recent_parent(*at)
         };
         std::iter::successors(Some(dir), go_up)
             .take(DEPTH_MAX)

@@ -30,7 +30,7 @@ impl Client {
     /// first.
     pub async fn rename(&self, entry: RenameEntry, replace: Replace) -> Result<(), ClientError> {
         self.rename_anywhere(entry.clone(), replace).await?;
-        if self.inner.places.is_some() {
+        if self.inner.shards.places.is_some() {
             // A restricted client must know where its open files are. Best effort: they may be
             // renamed again already.
             for EntryName { dir, name } in [&entry.target, &entry.source] {
@@ -62,7 +62,11 @@ impl Client {
             self.shard_change(shard, change).await
         } else if target.dir.shard() == shard
             && replace != Replace::Exchange
-            && self.inner.leased_inode(&source).is_none_or(is_near)
+            && self
+                .inner
+                .metadata
+                .leased_inode(&source)
+                .is_none_or(is_near)
         {
             let change = MoveFile {
                 source: source.clone(),

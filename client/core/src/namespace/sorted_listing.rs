@@ -23,7 +23,10 @@ impl Client {
     pub async fn list_sorted(&self, mut listing: SortedListing) -> Result<SortedPage, ClientError> {
         loop {
             let query = listing.clone();
-            let page = self.inner.query_cached(listing.dir, query, self.deadline());
+            let page = self
+                .inner
+                .metadata
+                .query_cached(listing.dir, query, self.deadline());
             let mut page: SortedPage = page.await?;
             let next = page.entries.last().map(SortedEntry::next_from);
             self.describe_files(&mut page.entries, &listing.xattr)

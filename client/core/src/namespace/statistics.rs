@@ -77,7 +77,7 @@ impl Client {
         self.refresh_fills().await;
         let usages = match self.inner.statistics.fresh_usages() {
             Some(usages) => usages,
-            None if self.inner.places.is_some() => BTreeMap::new(), // not for restricted clients
+            None if self.inner.shards.places.is_some() => BTreeMap::new(), // not for restricted clients
             None => self.ask_shards().await,
         };
         let mut sum = Statistics {
@@ -107,7 +107,7 @@ impl Client {
     async fn ask_shards(&self) -> BTreeMap<ShardId, Usage> {
         let deadline = Deadline::after(self.timeout.min(TIMEOUT));
         let answers = stream::iter(ShardId::all().map(|shard| async move {
-            let usage = self.inner.query(shard, GetUsage, deadline).await;
+            let usage = self.inner.shards.query(shard, GetUsage, deadline).await;
             Some((shard, usage.ok()?))
         }));
         let answers: Vec<_> = answers.buffer_unordered(SHARDS_IN_FLIGHT).collect().await;

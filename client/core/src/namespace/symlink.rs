@@ -47,9 +47,12 @@ impl Client {
     /// [common errors](crate#errors). A retry is safe.
     pub async fn read_link(&self, inode: InodeId) -> Result<Vec<u8>, ClientError> {
         let query = ReadLink { inode };
-        let reply = self.inner.query_cached(inode, query, self.deadline());
+        let reply = self
+            .inner
+            .metadata
+            .query_cached(inode, query, self.deadline());
         let SymlinkTarget(target) = reply.await?;
-        self.inner.report_use(inode).await;
+        self.inner.read_reports.report_use(inode).await;
         Ok(target)
     }
 }

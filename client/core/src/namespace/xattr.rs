@@ -14,7 +14,10 @@ impl Client {
     pub async fn xattr(&self, inode: InodeId, name: &XattrName) -> Result<Vec<u8>, ClientError> {
         let name = name.clone();
         let query = GetXattr { inode, name };
-        let reply = self.inner.query_cached(inode, query, self.deadline());
+        let reply = self
+            .inner
+            .metadata
+            .query_cached(inode, query, self.deadline());
         Ok(reply.await?.0)
     }
 
@@ -43,7 +46,10 @@ impl Client {
     /// safe.
     pub async fn xattrs(&self, inode: InodeId) -> Result<Vec<Xattr>, ClientError> {
         let query = ListXattrs { inode };
-        self.inner.query_cached(inode, query, self.deadline()).await
+        self.inner
+            .metadata
+            .query_cached(inode, query, self.deadline())
+            .await
     }
 
     /// Sets an extended attribute of a file, directory or symlink. The file may still be transient.

@@ -47,14 +47,14 @@ impl Client {
                 Some(last) if !last.inode.is_directory() => break,
                 last => last.map_or(dir, |it| it.inode),
             };
-            match self.inner.known_name(at, name, deadline).await {
+            match self.inner.metadata.known_name(at, name, deadline).await {
                 Some(known) => found.push(known.ok_or(Refusal::NotFound)?),
                 None if left.len() == 1 => {
-                    found.push(self.inner.query_name(at, name, deadline).await?);
+                    found.push(self.inner.metadata.query_name(at, name, deadline).await?);
                 }
                 None => {
                     let names = left.iter().take(WALK_NAMES_MAX).cloned().collect();
-                    found.extend(self.inner.walk_names(at, names, deadline).await?);
+                    found.extend(self.inner.metadata.walk_names(at, names, deadline).await?);
                 }
             }
         }

@@ -88,7 +88,11 @@ impl Client {
                 match walk.next_step() {
                     Some(_up) => {
                         at = WalkPosition::at_inode(
-                            self.inner.fetch_directory(at.inode, deadline).await?.parent,
+                            self.inner
+                                .metadata
+                                .fetch_directory(at.inode, deadline)
+                                .await?
+                                .parent,
                         )
                     }
                     None => break,
@@ -98,7 +102,12 @@ impl Client {
             if !at.inode.is_directory() {
                 return Err(Refusal::NotDirectory.into());
             }
-            for dentry in self.inner.walk_names(at.inode, names, deadline).await? {
+            for dentry in self
+                .inner
+                .metadata
+                .walk_names(at.inode, names, deadline)
+                .await?
+            {
                 let Some(PathStep::Down(name)) = walk.next_step() else {
                     break; // unreachable: the shard returns at most one dentry per name
                 };
@@ -134,7 +143,11 @@ impl Client {
         deadline: Deadline,
     ) -> Result<Resolved, ClientError> {
         let Some((parent, name, attributes)) = at.found else {
-            let info = self.inner.fetch_directory(at.inode, deadline).await?;
+            let info = self
+                .inner
+                .metadata
+                .fetch_directory(at.inode, deadline)
+                .await?;
             return Ok(Resolved {
                 inode: at.inode,
                 attributes: info.attributes,
@@ -144,11 +157,11 @@ impl Client {
         };
         let (inode, attributes) = match attributes {
             Some(attributes) => (at.inode, attributes),
-            None => match self.inner.stat(at.inode, deadline).await {
+            None => match self.inner.metadata.stat(at.inode, deadline).await {
                 Ok(attributes) => (at.inode, attributes),
                 // Removed after the walk passed it. The name may now refer to another inode.
                 Err(error) if error.is_not_found() => {
-                    let dentry = self.inner.lookup(parent, &name, deadline).await?;
+                    let dentry = self.inner.metadata.lookup(parent, &name, deadline).await?;
                     if dentry.inode.kind() != at.inode.kind() {
                         return Err(Refusal::Changed.into()); // the new inode may be a symlink
                     }

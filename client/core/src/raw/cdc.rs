@@ -5,11 +5,11 @@ use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, CdcStatus};
 use eggs_proto::fsck::CdcFsckPage;
 use eggs_proto::{GroupId, Refusal, RequestId, TransactionId};
 
-use super::lock_wait::LockWait;
-use super::{QUERY_ATTEMPT, TRANSACTION_ATTEMPT};
+use super::TRANSACTION_ATTEMPT;
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::leases::QueueNeed;
+use crate::shards::QueueNeed;
+use crate::shards::{LockWait, QUERY_ATTEMPT};
 
 impl Client {
     /// Runs a transaction across directories and returns the reply to this kind of operation. It
@@ -24,16 +24,17 @@ impl Client {
     ) -> Result<T, ClientError> {
         for entry in operation.entries() {
             self.inner
+                .shards
                 .await_queue(QueueNeed::Directory(entry.dir))
                 .await;
         }
         let deadline = self.deadline();
         let mut lock_wait = LockWait::default();
         loop {
-            let under_way = self.inner.begin_transaction(&operation);
+            let under_way = self.inner.shards.leases.begin_transaction(&operation);
             let id = RequestId {
                 client: under_way.client,
-                ..self.inner.next_request_id()
+                ..self.inner.shards.next_request_id()
             };
             let request = CdcRequest::Run {
                 id,
@@ -43,7 +44,7 @@ impl Client {
             let answer = self.inner.cluster.call_group(&call, deadline).await;
             let answer: Result<CdcReply, _> = answer.map_err(ClientError::from);
             under_way.record_outcome(&answer);
-            if let (Some(places), Ok(_)) = (&self.inner.places, &answer) {
+            if let (Some(places), Ok(_)) = (&self.inner.shards.places, &answer) {
                 places.learn_hard_link(&operation);
             }
             match answer {

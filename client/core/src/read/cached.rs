@@ -19,11 +19,11 @@ pub(super) async fn read_cached(
     deadline: Deadline,
 ) -> Result<ReadPages, ReadFailure> {
     let Some(cache) = &inner.config.cache else {
-        return read_part(inner, part, memory, deadline).await;
+        return read_part(&inner.disks, part, memory, deadline).await;
     };
-    let source = inner.source_of(part.place.file).await;
+    let source = inner.metadata.source_of(part.place.file).await;
     let Some(key) = ContentKey::for_extent(source, extent) else {
-        return read_part(inner, part, memory, deadline).await;
+        return read_part(&inner.disks, part, memory, deadline).await;
     };
     let (from, to) = (part.from, part.to);
     Box::pin(cache.get(key, from..to, &mut memory)).await;
@@ -36,7 +36,7 @@ pub(super) async fn read_cached(
     if memory.capacity() == 0 {
         memory = allocate_buffer((to - from) as usize);
     }
-    let found = read_part(inner, part, memory, deadline).await?;
+    let found = read_part(&inner.disks, part, memory, deadline).await?;
     cache.put(key, from, &found.pages);
     Ok(found)
 }

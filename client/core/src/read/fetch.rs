@@ -17,12 +17,12 @@ use super::page_range::PageRange;
 use super::page_store::{PageBuffers, PageVerdict};
 use super::plan::{SourceQuality, wanted_pages};
 use super::slots::ReadSlots;
-use crate::client::Inner;
+use crate::disks::DiskClient;
+use crate::disks::{DiskFault, DiskStatus, probe_disk};
+use crate::disks::{ExtentPosition, RefusedRead};
 use crate::error::ClientError;
 use crate::flow::{IdleDeadline, LOOK_PERIOD, Lateness, LinkTransfer};
-use crate::health::{DiskFault, DiskStatus, probe_disk};
 use crate::raw::BLOCK_ATTEMPT;
-use crate::reports::{ExtentPosition, RefusedRead};
 
 /// Whole pages of an extent.
 #[derive(Clone, Copy)]
@@ -94,7 +94,7 @@ struct FetchResult {
 
 /// Reads and verifies pages into `memory`, which has exactly the right capacity.
 pub(super) async fn read_part(
-    inner: &Inner,
+    disks: &Arc<DiskClient>,
     part: ExtentPart<'_>,
     memory: BytesMut,
     deadline: Deadline,
@@ -102,16 +102,16 @@ pub(super) async fn read_part(
     let mut blocks = Cow::from(part.blocks);
     if let (1, Some(first)) = (part.layout.scheme.data, part.blocks.first()) {
         // All blocks are copies. Each client begins with another one.
-        let preferred = inner.preferred_replica(first.block.0) % blocks.len();
+        let preferred = disks.preferred_copy(first.block, blocks.len());
         blocks.to_mut().rotate_left(preferred);
     }
-    let quality = |block| source_quality(inner, block);
+    let quality = |block| source_quality(disks, block);
     let source_quality = blocks.iter().map(quality).collect();
     let wants = wanted_pages(&part.layout, part.from, part.to);
     let hedged_read = HedgedRead::new(part.layout, wants, source_quality);
     let mut slots = ReadSlots::split_memory(part.layout, part.from, part.to, memory);
     let place = part.place;
-    let hedged_read = fetch_pages(inner, place, &blocks, hedged_read, &mut slots, deadline).await?;
+    let hedged_read = fetch_pages(disks, place, &blocks, hedged_read, &mut slots, deadline).await?;
     let may_have_moved = hedged_read.may_have_moved();
     let pages = assemble_bytes(hedged_read, slots)?;
     Ok(ReadPages {
@@ -122,7 +122,7 @@ pub(super) async fn read_part(
 
 /// Sends requests until every wanted page is available or decodable.
 pub(super) async fn fetch_pages(
-    inner: &Inner,
+    disks: &Arc<DiskClient>,
     place: ExtentPosition,
     blocks: &[ExtentBlock],
     mut hedged_read: HedgedRead,
@@ -132,7 +132,7 @@ pub(super) async fn fetch_pages(
     let (mut may_recover, mut may_merge) = (false, true);
     let deadline = IdleDeadline::new(deadline);
     let (mut fetches, mut transfers, mut slow) = (FuturesUnordered::new(), Vec::new(), Vec::new());
-    let hedge_after = inner.latencies.hedge_after();
+    let hedge_after = disks.latencies.hedge_after();
     let hedge = sleep(hedge_after);
     tokio::pin!(hedge);
     loop {
@@ -142,11 +142,11 @@ pub(super) async fn fetch_pages(
             let pieces = new.iter().map(|it| buffers_for(&hedged_read, slots, *it));
             let pieces = pieces.collect();
             let pages: u64 = new.iter().map(|it| u64::from(it.range.len())).sum();
-            let transfer = Arc::new(inner.downloads.prepare_transfer(pages * PAGE_BYTES as u64));
+            let transfer = Arc::new(disks.downloads.prepare_transfer(pages * PAGE_BYTES as u64));
             transfers.extend(new.iter().map(|it| (it.index, Arc::downgrade(&transfer))));
             let new = new.to_vec();
             fetches.push(fetch_blocks(
-                inner, blocks, new, pieces, transfer, &deadline,
+                disks, blocks, new, pieces, transfer, &deadline,
             ));
         }
         match hedged_read.progress() {
@@ -177,7 +177,7 @@ pub(super) async fn fetch_pages(
                         for fetch in asked {
                             let own = pages.as_mut().map(|it| it.next().unwrap_or_default());
                             may_recover |=
-                                process_result(inner, place, blocks, &mut hedged_read, fetch, own);
+                                process_result(disks, place, blocks, &mut hedged_read, fetch, own);
                         }
                     }
                 }
@@ -192,16 +192,14 @@ pub(super) async fn fetch_pages(
     for index in hedged_read.late_blocks() {
         if let Some(block) = blocks.get(usize::from(index)) {
             if slow.contains(&index) {
-                inner.suspect_slow_link(block.disk_id);
-            } else if inner.downloads.is_bottleneck() {
+                disks.suspect_slow_link(block.disk_id);
+            } else if disks.downloads.is_bottleneck() {
                 // The link may have lost packets, and reading around a disk takes more of it. So
                 // the disk is avoided only if it does not answer a probe either.
-                probe_disk(inner, block.disk_id, block.block, block.checksum);
+                probe_disk(disks, block.disk_id, block.block, block.checksum);
                 continue;
             }
-            inner
-                .disk_health
-                .record_fault(block.disk_id, DiskFault::Slow);
+            disks.health.record_fault(block.disk_id, DiskFault::Slow);
         }
     }
     drop(fetches);
@@ -228,29 +226,29 @@ fn hedge_late<'a>(
     slow
 }
 
-pub(super) fn source_quality(inner: &Inner, block: &ExtentBlock) -> SourceQuality {
+pub(super) fn source_quality(disks: &Arc<DiskClient>, block: &ExtentBlock) -> SourceQuality {
     match block.state {
         BlockState::Stored => {}
         BlockState::Damaged => return SourceQuality::LastResort,
         BlockState::Pending | BlockState::Missing => return SourceQuality::Gone,
     }
-    let map = inner.cluster.map();
+    let map = disks.cluster.map();
     let takes_reads = map
         .disk(block.disk_id)
         .is_some_and(|info| info.state.takes_reads());
     if !takes_reads {
         return SourceQuality::LastResort;
     }
-    rate_source(inner, block)
+    rate_source(disks, block)
 }
 
 /// Rates a readable block by the health of its disk.
-pub(super) fn rate_source(inner: &Inner, block: &ExtentBlock) -> SourceQuality {
-    match inner.disk_health.status(block.disk_id) {
+pub(super) fn rate_source(disks: &Arc<DiskClient>, block: &ExtentBlock) -> SourceQuality {
+    match disks.health.status(block.disk_id) {
         DiskStatus::Trusted => SourceQuality::Good,
         DiskStatus::Suspected => SourceQuality::LastResort,
         DiskStatus::ProbeDue => {
-            probe_disk(inner, block.disk_id, block.block, block.checksum);
+            probe_disk(disks, block.disk_id, block.block, block.checksum);
             SourceQuality::LastResort
         }
     }
@@ -273,7 +271,7 @@ fn buffers_for(hedged_read: &HedgedRead, slots: &mut ReadSlots, fetch: PageFetch
 }
 
 async fn fetch_blocks(
-    inner: &Inner,
+    disks: &Arc<DiskClient>,
     blocks: &[ExtentBlock],
     fetches: Vec<PageFetch>,
     pieces: Vec<PageBuffers>,
@@ -285,7 +283,7 @@ async fn fetch_blocks(
         Some((block, fetch.range))
     });
     let result = match wanted.collect::<Option<Vec<_>>>() {
-        Some(wanted) => read_pages(inner, &wanted, pieces, &transfer, deadline).await,
+        Some(wanted) => read_pages(disks, &wanted, pieces, &transfer, deadline).await,
         None => Err(ClientError::Protocol {
             what: "a shard".to_owned(),
             problem: "an extent with too few blocks",
@@ -296,7 +294,7 @@ async fn fetch_blocks(
 
 /// Reads pages of one or more blocks of the same disk, with one request.
 async fn read_pages(
-    inner: &Inner,
+    disks: &Arc<DiskClient>,
     wanted: &[(&ExtentBlock, PageRange)],
     pieces: Vec<PageBuffers>,
     transfer: &LinkTransfer<'_>,
@@ -307,13 +305,13 @@ async fn read_pages(
         what: format!("disk {disk_id}"),
     };
     transfer.begin(deadline).await?;
-    let until = inner.cluster.with_grace(deadline.get());
+    let until = disks.cluster.with_grace(deadline.get());
     let timeout = until.attempt_timeout(BLOCK_ATTEMPT).ok_or_else(late)?;
     let request = match wanted {
-        [(it, range)] => inner.read_request(disk_id, it.block, it.checksum, range.first..range.end),
+        [(it, range)] => disks.read_request(disk_id, it.block, it.checksum, range.first..range.end),
         several => {
             let ranges = several.iter().map(|(it, range)| {
-                inner.block_range(it.block, it.checksum, range.first..range.end)
+                disks.block_range(it.block, it.checksum, range.first..range.end)
             });
             let ranges = ranges.collect();
             BlockRequest::ReadMany(ReadBlocks { disk_id, ranges })
@@ -325,9 +323,9 @@ async fn read_pages(
         parts.extend(own);
     }
     let (began, progress) = (Instant::now(), transfer.progress());
-    let call = inner.call_block_into(disk_id, &request, parts, timeout, &progress);
+    let call = disks.call_block_into(disk_id, &request, parts, timeout, &progress);
     let (reply, parts) = transfer.carry(deadline, call).await?;
-    inner.latencies.record(began.elapsed());
+    disks.latencies.record(began.elapsed());
     let (PageChecksums { checksums }, Some(parts)) = (reply, parts) else {
         return Err(ClientError::from_disk(disk_id, "pages of the wrong length"));
     };
@@ -345,7 +343,7 @@ async fn read_pages(
 
 /// Processes a result. Returns true if it was a temporary failure.
 fn process_result(
-    inner: &Inner,
+    disks: &Arc<DiskClient>,
     place: ExtentPosition,
     blocks: &[ExtentBlock],
     hedged_read: &mut HedgedRead,
@@ -361,7 +359,7 @@ fn process_result(
         Ok((checksums, pages)) => {
             if hedged_read.record_reply(fetch, name, pages, &checksums) == PageVerdict::Corrupt {
                 tracing::warn!(%disk_id, block = %name, "a block is damaged; decoding it from others");
-                inner.report_block(place, block);
+                disks.report_block(place, block);
             }
             false
         }
@@ -372,7 +370,7 @@ fn process_result(
                 ClientError::Block { refusal, .. } => {
                     let refused = RefusedRead::from(refusal);
                     if refused.blames_block {
-                        inner.report_block(place, block);
+                        disks.report_block(place, block);
                     }
                     refused.is_temporary
                 }

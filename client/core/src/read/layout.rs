@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::client::Inner;
 use crate::error::ClientError;
-use crate::namespace::ExtentSource;
+use crate::metadata::ExtentSource;
 
 /// Maximum number of cached extents per open file.
 pub(super) const EXTENTS_MAX: usize = 4096;
@@ -62,7 +62,7 @@ impl FileLayout {
 
     /// Drops the extent at `offset`.
     pub(super) fn forget_extent(&self, inner: &Inner, offset: u64) {
-        inner.forget_extents(self.source.file);
+        inner.metadata.forget_extents(self.source.file);
         let mut known = self.known.lock();
         known.remove(&offset);
     }
@@ -73,15 +73,15 @@ impl FileLayout {
         if !self.is_refresh_due(Instant::now()) {
             return;
         }
-        inner.forget_extents(self.source.file);
-        let Some(inner) = inner.shared_handle() else {
-            return;
-        };
-        let layout = self.clone();
-        inner.runtime.clone().spawn(eggs_trace::inherit(async move {
+        inner.metadata.forget_extents(self.source.file);
+        let (layout, metadata) = (self.clone(), inner.metadata.clone());
+        inner.runtime.spawn(eggs_trace::inherit(async move {
             let file = layout.source.file;
             let deadline = Deadline::after(REFRESH_TIMEOUT);
-            match inner.fetch_extents(layout.source, offset, deadline).await {
+            match metadata
+                .fetch_extents(layout.source, offset, deadline)
+                .await
+            {
                 Ok(page) => layout.cache_extents(page.extents),
                 Err(error) => tracing::debug!(%file, %error, "cannot refresh the layout of a file"),
             }
@@ -107,7 +107,10 @@ impl FileLayout {
         if let Some(known) = self.known_extent(offset) {
             return Ok(known);
         }
-        let page = inner.fetch_extents(self.source, offset, deadline).await?;
+        let page = inner
+            .metadata
+            .fetch_extents(self.source, offset, deadline)
+            .await?;
         self.cache_extents(page.extents);
         self.known_extent(offset).ok_or(ClientError::Damaged {
             file: self.source.file,

@@ -15,7 +15,6 @@ mod cached;
 mod decode;
 mod fetch;
 mod hedged_read;
-mod latencies;
 mod layout;
 mod page_range;
 mod page_store;
@@ -30,7 +29,6 @@ mod slots;
 mod stream;
 
 pub(crate) use buffers::BufferPool;
-pub(crate) use latencies::ReadLatency;
 pub use reader::FileReader;
 pub(crate) use rebuild::RebuildSource;
 pub use rebuild::RebuiltBlock;

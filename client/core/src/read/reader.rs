@@ -20,10 +20,10 @@ use super::fetch::ExtentPart;
 use super::layout::{EXTENTS_MAX, FileLayout};
 use super::segments::{ReadaheadContext, ReadaheadSegments};
 use crate::client::Client;
+use crate::disks::ExtentPosition;
 use crate::error::ClientError;
 use crate::leases::KnownContent;
-use crate::namespace::ExtentSource;
-use crate::reports::ExtentPosition;
+use crate::metadata::ExtentSource;
 
 /// Number of extents to read concurrently for one call.
 const PIECES_IN_FLIGHT: usize = 3;
@@ -99,7 +99,7 @@ impl Client {
     ) -> Result<Arc<FileReader>, ClientError> {
         let reader = self.open_content(file, None, version).await?;
         if reader.size() == 0 {
-            self.inner.report_use(file).await; // no read will follow
+            self.inner.read_reports.report_use(file).await; // no read will follow
         }
         Ok(reader)
     }
@@ -144,7 +144,11 @@ impl Client {
             }
         }
         if (cookie, version) == (None, None)
-            && let Some(known) = self.inner.known_content(file, self.deadline()).await
+            && let Some(known) = self
+                .inner
+                .metadata
+                .known_content(file, self.deadline())
+                .await
         {
             return Ok(self.reader_of(&known));
         }
@@ -153,11 +157,16 @@ impl Client {
             cookie,
             version,
         };
-        let mut page = self.inner.first_extents(source, self.deadline()).await?;
+        let mut page = self
+            .inner
+            .metadata
+            .first_extents(source, self.deadline())
+            .await?;
         // The next edit may leave nothing of this version but the blocks of known extents.
         if page.more && page.content.version != file && cookie.is_none() {
             page = self
                 .inner
+                .metadata
                 .fetch_many_extents(source, 0, self.deadline())
                 .await?;
         }
@@ -177,6 +186,7 @@ impl Client {
         let source = ExtentSource::current(file);
         let page = self
             .inner
+            .metadata
             .fetch_many_extents(source, offset, self.deadline());
         Ok(self.reader_with(file, None, page.await?))
     }
@@ -195,7 +205,7 @@ impl Client {
     /// Returns readers of the next files with blocks in the listing of a file's directory, at most
     /// `count`. Sends no request: it returns only what a lease has told, which may be outdated.
     pub fn following_files(&self, file: InodeId, count: usize) -> Vec<Arc<FileReader>> {
-        let following = self.inner.following_contents(file, count);
+        let following = self.inner.metadata.following_contents(file, count);
         following.iter().map(|it| self.reader_of(it)).collect()
     }
 
@@ -243,7 +253,12 @@ impl FileReader {
 
     /// The inode under which a cache has its content.
     pub(crate) async fn source_inode(&self) -> InodeId {
-        self.source.client.inner.source_of(self.inode()).await
+        self.source
+            .client
+            .inner
+            .metadata
+            .source_of(self.inode())
+            .await
     }
 
     /// Returns the size of the file in bytes.
@@ -276,9 +291,11 @@ impl FileReader {
                 break;
             }
             if layout.end_of_extent(at).is_none() {
-                let page = client
-                    .inner
-                    .fetch_many_extents(layout.source, at, client.deadline());
+                let page =
+                    client
+                        .inner
+                        .metadata
+                        .fetch_many_extents(layout.source, at, client.deadline());
                 layout.cache_extents(page.await?.extents);
             }
             at = self.extent_at(at).await?.end();
@@ -333,10 +350,13 @@ impl FileReader {
     pub fn read_at(&self, offset: u64, len: usize) -> BoxFuture<'_, Result<Bytes, ClientError>> {
         let (inner, file) = (&self.source.client.inner, self.source.file);
         let reading = self.read_unreported(offset, len);
-        if !inner.config.reports_reads || self.cookie().is_some() || !inner.claim_report(file) {
+        if !inner.config.reports_reads
+            || self.cookie().is_some()
+            || !inner.read_reports.claim_report(file)
+        {
             return reading;
         }
-        let reporting = inner.report_read(file);
+        let reporting = inner.read_reports.report_read(file);
         Box::pin(async { futures::join!(reporting, reading).1 })
     }
 
@@ -501,7 +521,7 @@ impl FileSource {
             } else {
                 reloads += 1;
                 if reloads > RELOADS_MAX {
-                    Box::pin(inner.reports.wait_until_sent()).await;
+                    Box::pin(inner.disks.damage_reports.wait_until_sent()).await;
                     return Err(self.damage_error(pages.start));
                 }
             }

@@ -9,6 +9,7 @@
 //! Memory: the requested blocks, and [`STEP_PAGES`] pages of each source.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use eggs_cluster::Deadline;
@@ -24,10 +25,10 @@ use super::page_range::PageRange;
 use super::plan::{PagesByBlock, SourceQuality};
 use super::reassemble::BlockAssembly;
 use super::slots::ReadSlots;
-use crate::client::Inner;
+use crate::disks::DiskClient;
+use crate::disks::ExtentPosition;
 use crate::error::ClientError;
 use crate::maintenance::Maintenance;
-use crate::reports::ExtentPosition;
 
 /// Number of pages per block and step. A block of the default policy then costs one seek.
 const STEP_PAGES: u32 = 1024;
@@ -115,7 +116,7 @@ impl Maintenance<'_> {
                 source,
                 wants: outputs.keys().map(|index| (*index, range)).collect(),
             };
-            let made = step.rebuild_pages(&self.inner, self.deadline()).await;
+            let made = step.rebuild_pages(&self.inner.disks, self.deadline()).await;
             let made = made.map_err(|lost| lost.into_error(file, extent.offset, layout))?;
             for ((_, output), bytes) in outputs.values_mut().zip(made) {
                 output.extend_from_slice(&bytes);
@@ -153,14 +154,19 @@ struct RebuildStep<'a> {
 }
 
 impl RebuildStep<'_> {
-    fn source_quality(&self, inner: &Inner, index: u8, block: &ExtentBlock) -> SourceQuality {
+    fn source_quality(
+        &self,
+        disks: &Arc<DiskClient>,
+        index: u8,
+        block: &ExtentBlock,
+    ) -> SourceQuality {
         if !self.wants.contains_key(&index) || self.source == RebuildSource::Original {
-            return source_quality(inner, block);
+            return source_quality(disks, block);
         }
-        if self.source == RebuildSource::Drained && is_on_drained_disk(inner, block) {
-            return rate_source(inner, block);
+        if self.source == RebuildSource::Drained && is_on_drained_disk(disks, block) {
+            return rate_source(disks, block);
         }
-        match source_quality(inner, block) {
+        match source_quality(disks, block) {
             // The caller wants to replace this block, so its disk is probably bad.
             SourceQuality::Good | SourceQuality::LastResort => SourceQuality::LastResort,
             SourceQuality::Gone => SourceQuality::Gone,
@@ -170,18 +176,18 @@ impl RebuildStep<'_> {
     /// Returns the pages of each requested block, ordered by position.
     async fn rebuild_pages(
         &self,
-        inner: &Inner,
+        disks: &Arc<DiskClient>,
         deadline: Deadline,
     ) -> Result<Vec<BytesMut>, ReadFailure> {
         let numbered = (0u8..).zip(self.blocks);
         let source_quality =
-            numbered.map(|(index, block)| self.source_quality(inner, index, block));
+            numbered.map(|(index, block)| self.source_quality(disks, index, block));
         let hedged_read =
             HedgedRead::new(self.layout, self.wants.clone(), source_quality.collect());
         let mut slots = ReadSlots::none(self.layout);
         let (place, blocks) = (self.place, self.blocks);
         let hedged_read =
-            fetch_pages(inner, place, blocks, hedged_read, &mut slots, deadline).await?;
+            fetch_pages(disks, place, blocks, hedged_read, &mut slots, deadline).await?;
         let store = &hedged_read.store;
         let mut assemblies: BTreeMap<u8, BlockAssembly> = hedged_read
             .wants
@@ -202,8 +208,8 @@ impl RebuildStep<'_> {
     }
 }
 
-fn is_on_drained_disk(inner: &Inner, block: &ExtentBlock) -> bool {
-    let map = inner.cluster.map();
+fn is_on_drained_disk(disks: &Arc<DiskClient>, block: &ExtentBlock) -> bool {
+    let map = disks.cluster.map();
     let state = map.disk(block.disk_id).map(|info| info.state);
     block.state == BlockState::Stored && state == Some(DiskState::Decommissioned)
 }

@@ -92,7 +92,7 @@ impl ReadaheadContext<'_> {
             false => stripe_bytes.min(within + (wanted.end - wanted.start)),
         };
         let cells = &data[(within / cell_bytes) as usize..reach.div_ceil(cell_bytes) as usize];
-        let is_lost = |block| source_quality(self.inner, block) != SourceQuality::Good;
+        let is_lost = |block| source_quality(&self.inner.disks, block) != SourceQuality::Good;
         (data.len() > 1 && cells.iter().any(is_lost)).then(|| wanted.start + stripe_bytes - within)
     }
 }
@@ -121,12 +121,15 @@ impl ReadaheadSegments {
     {
         let Inner {
             memory,
-            downloads,
+            disks,
             runtime,
             ..
         } = context.inner;
         let state = &mut *self.0.lock();
-        let wanted = downloads.stream_bytes(WINDOW_MAX).max(SLOW_WINDOW_BYTES);
+        let wanted = disks
+            .downloads
+            .stream_bytes(WINDOW_MAX)
+            .max(SLOW_WINDOW_BYTES);
         state.readahead.window_max = wanted.min(memory.reader_share());
         state.last_read = Some(Instant::now());
         let has_memory = &mut state.has_memory;

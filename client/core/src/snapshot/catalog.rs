@@ -13,9 +13,9 @@ use eggs_proto::tree::TreeSums;
 use eggs_proto::{InodeId, Name, Refusal, ShardId};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::REQUESTS_IN_FLIGHT;
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::shards::REQUESTS_IN_FLIGHT;
 
 impl Client {
     /// Returns the snapshots and the schedule of a directory.

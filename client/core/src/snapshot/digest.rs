@@ -16,7 +16,6 @@ use parking_lot::Mutex;
 use super::listing::check_complete;
 use super::merkle::kind_mode;
 use super::pacer::RowPacer;
-use super::record::{group_by_shard, run_all};
 use super::{
     CHUNK_BYTES, ContentHasher, DigestDetail, FingerprintHasher, HashedEntry, SnapshotProgress,
     full_mode, hash_bytes,
@@ -24,6 +23,7 @@ use super::{
 use crate::SeekTarget;
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::shards::{group_by_shard, run_all};
 use crate::tree::fold_in_batches;
 
 /// An interrupted computation loses the digests of at most this time.

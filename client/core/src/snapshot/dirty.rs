@@ -11,7 +11,8 @@ use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotId};
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{InodeId, ShardId};
 
-use super::record::{CaptureTarget, UNEXPECTED, group_by_shard, run_all};
+use super::record::{CaptureTarget, UNEXPECTED};
+use crate::shards::{group_by_shard, run_all};
 
 /// The part of the previous snapshot that may differ from the pinned tree.
 pub(super) struct DirtyTree {

@@ -1,17 +1,13 @@
 //! Reads frozen inodes with their extended attributes and digests.
 
-use std::collections::BTreeMap;
-
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    DescribeFrozen, EntryDetails, FilePlace, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection,
+     EntryDetails, FilePlace, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection,
     ListFrozen,
 };
-use eggs_proto::snapshot::FROZEN_BATCH_MAX;
-use eggs_proto::{Attributes, InodeId, Name, ShardId};
+use eggs_proto::{Attributes, InodeId, Name, };
 use futures::stream::BoxStream;
 
-use super::record::{group_by_shard, run_all};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::tree::join_pages;
@@ -26,15 +22,10 @@ impl Client {
         &self,
         inodes: &[InodeId],
     ) -> Result<Vec<FrozenInode>, ClientError> {
-        let numbered = inodes.iter().copied().enumerate();
-        // A shard checks the rights to one inode in each request.
-        let groups = match self.identity() {
-            Some(_) => Vec::from_iter(numbered.map(|it| (it.1.shard(), vec![it]))),
-            None => Vec::from_iter(group_by_shard(numbered, |it| it.1)),
-        };
-        let described = run_all(groups, |(shard, list)| self.describe_on_shard(shard, list));
-        let by_position = BTreeMap::from_iter(described.await?.into_iter().flatten());
-        Ok(by_position.into_values().collect())
+        self.inner
+            .shards
+            .describe_frozen(inodes, self.timeout)
+            .await
     }
 
     /// Describes one frozen inode.
@@ -44,28 +35,6 @@ impl Client {
     pub async fn describe_one(&self, inode: InodeId) -> Result<FrozenInode, ClientError> {
         let found = self.describe_frozen(&[inode]).await?.pop();
         found.ok_or_else(|| ClientError::from_shard(inode.shard(), "no frozen inode"))
-    }
-
-    /// Describes inodes of one shard, each given with its position.
-    async fn describe_on_shard(
-        &self,
-        shard: ShardId,
-        wanted: Vec<(usize, InodeId)>,
-    ) -> Result<Vec<(usize, FrozenInode)>, ClientError> {
-        let mut found = Vec::with_capacity(wanted.len());
-        while let Some(rest @ [_, ..]) = wanted.get(found.len()..) {
-            let inodes = rest.iter().take(FROZEN_BATCH_MAX).map(|it| it.1).collect();
-            let query = DescribeFrozen { inodes };
-            let page: Vec<FrozenInode> = self.shard_query(shard, query).await?;
-            if page.is_empty() {
-                return Err(ClientError::from_shard(
-                    shard,
-                    "an empty page of frozen inodes",
-                ));
-            }
-            found.extend(rest.iter().map(|it| it.0).zip(page));
-        }
-        Ok(found)
     }
 
     /// Lists a whole frozen directory in the order of its digest: by name, with a `/` after the

@@ -32,9 +32,6 @@ pub use merkle::{
 };
 pub use record::{CaptureTarget, record_tree};
 
-/// Most requests, or files, that one operation on a snapshot works on at once.
-const REQUESTS_IN_FLIGHT: usize = 64;
-
 /// How far the recording of a snapshot and the computation of its digest have come.
 #[derive(Debug, Default)]
 pub struct SnapshotProgress {

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::shards::{group_by_shard, run_all};
 use eggs_proto::shard::{
     CaptureQuery, CaptureReply, CapturedInode, ComparedNames, DirectoryCursor,
     DirectoryDifferences, EntryTarget, FreezeAndClean, FreezeInodes, InodeImage, NameDifference,
@@ -18,11 +19,11 @@ use eggs_proto::shard::{
 use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotId};
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{InodeId, InvalidArgument, Refusal, ShardId};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{ as _,  as _, };
 use parking_lot::Mutex;
 
+use super::SnapshotProgress;
 use super::dirty::{DirtyTree, RowsByShard, describe_members, find_dirty, has_parent};
-use super::{REQUESTS_IN_FLIGHT, SnapshotProgress};
 
 /// Most pages of directories in one wave. This limits the memory of the walk.
 const WAVE_PAGES_MAX: usize = 2048;
@@ -572,26 +573,4 @@ fn batch_length(entries: &[RecordedEntry]) -> usize {
     };
     let first = entries.iter().take(FROZEN_BATCH_MAX);
     first.take_while(fits).count()
-}
-
-/// Sorts items by the shard of their inode, and keeps their order within each shard.
-pub(super) fn group_by_shard<T>(
-    items: impl IntoIterator<Item = T>,
-    inode: impl Fn(&T) -> InodeId,
-) -> BTreeMap<ShardId, Vec<T>> {
-    let mut groups: BTreeMap<_, Vec<T>> = BTreeMap::new();
-    for item in items {
-        groups.entry(inode(&item).shard()).or_default().push(item);
-    }
-    groups
-}
-
-/// Runs a job for each item, several at once. The first error ends all of them.
-pub(super) fn run_all<I: IntoIterator, R, E, F: Future<Output = Result<R, E>>>(
-    items: I,
-    job: impl FnMut(I::Item) -> F,
-) -> impl Future<Output = Result<Vec<R>, E>> {
-    let jobs: Vec<F> = items.into_iter().map(job).collect();
-    let running = stream::iter(jobs).buffer_unordered(REQUESTS_IN_FLIGHT);
-    running.try_collect()
 }

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::upload_groups::UploadGroups;
-use crate::client::Inner;
+use crate::disks::DiskClient;
 use crate::error::ClientError;
 
 /// Larger blocks get a file and a flush of their own, so they gain nothing.
@@ -57,9 +57,9 @@ impl BlockBundle {
 type WriteResult = Result<MacTag, ClientError>;
 
 /// The small blocks that wait for each disk. The memory of writers bounds them.
-#[derive(Default)]
 pub(crate) struct BlockQueues {
-    disks: Mutex<HashMap<DiskId, DiskQueue>>,
+    disks: Arc<DiskClient>,
+    queues: Mutex<HashMap<DiskId, DiskQueue>>,
     pub(super) groups: UploadGroups,
 }
 
@@ -82,10 +82,24 @@ struct QueuedBlock {
 }
 
 impl BlockQueues {
+    pub(crate) fn new(disks: Arc<DiskClient>) -> Self {
+        Self {
+            disks,
+            queues: Mutex::default(),
+            groups: UploadGroups::default(),
+        }
+    }
+
     /// The blocks of the next request. After `None`, the task has to end.
     async fn next_batch(&self, disk_id: DiskId) -> Option<Vec<QueuedBlock>> {
         let signals = |it: &QueuedBlock| (it.start.clone(), it.bundle.clone());
-        let first = self.disks.lock().get(&disk_id)?.blocks.first().map(signals);
+        let first = self
+            .queues
+            .lock()
+            .get(&disk_id)?
+            .blocks
+            .first()
+            .map(signals);
         let (start, bundle) = first.unwrap_or_default();
         if let Some(start) = start {
             start.cancelled().await;
@@ -93,7 +107,7 @@ impl BlockQueues {
         if let Some(bundle) = bundle.filter(|it| !it.is_cancelled()) {
             let _goes_alone = tokio::time::timeout(BUNDLE_WAIT, bundle.cancelled()).await;
         }
-        let mut all = self.disks.lock();
+        let mut all = self.queues.lock();
         let queue = &mut all.get_mut(&disk_id)?.blocks;
         queue.retain(|block| !block.reply.is_closed());
         if queue.is_empty() {
@@ -108,12 +122,10 @@ impl BlockQueues {
         });
         Some(queue.drain(..fitting.count()).collect())
     }
-}
 
-impl Inner {
     /// Sends a block once, and returns its proof. `watch` gets the progress of its request.
     pub(super) async fn send_block(
-        &self,
+        self: &Arc<Self>,
         order: WriteOrder,
         bytes: Payload,
         bundle: Option<&BlockBundle>,
@@ -121,32 +133,29 @@ impl Inner {
         watch: impl FnOnce(&CallProgress),
     ) -> WriteResult {
         let disk_id = order.facts.disk_id;
-        let Some(inner) = self
-            .shared_handle()
-            .filter(|_| bundle.is_some() || bytes.len() <= QUEUED_BYTES_MAX)
-        else {
+        if bundle.is_none() && bytes.len() > QUEUED_BYTES_MAX {
             let progress = CallProgress::default();
             watch(&progress);
             return self
                 .request_writes(vec![order], bytes, timeout, &progress)
                 .await?
                 .swap_remove(0);
-        };
+        }
         let (reply, replied) = oneshot::channel();
         let block = QueuedBlock {
             order,
             bytes,
             timeout,
             reply,
-            start: self.block_queues.groups.start_signal(),
+            start: self.groups.start_signal(),
             bundle: bundle.map(|it| it.complete.clone()),
         };
         {
-            let mut queues = self.block_queues.disks.lock();
+            let mut queues = self.queues.lock();
             let queue = queues.entry(disk_id).or_insert_with(|| {
                 let queue = DiskQueue::default();
-                let sending = inner.send_queue(disk_id, queue.progress.clone());
-                self.runtime.spawn(eggs_trace::inherit(sending));
+                let sending = Arc::clone(self).send_queue(disk_id, queue.progress.clone());
+                self.disks.runtime.spawn(eggs_trace::inherit(sending));
                 queue
             });
             queue.blocks.push(block);
@@ -159,7 +168,7 @@ impl Inner {
     }
 
     async fn send_queue(self: Arc<Self>, disk_id: DiskId, progress: CallProgress) {
-        while let Some(mut batch) = self.block_queues.next_batch(disk_id).await {
+        while let Some(mut batch) = self.next_batch(disk_id).await {
             let orders = batch.iter().map(|block| block.order).collect();
             let parts = Vec::from_iter(batch.iter().flat_map(|block| block.bytes.parts()).cloned());
             let timeout = batch
@@ -173,7 +182,7 @@ impl Inner {
                 .await;
             // The blocks that wait would each time out in turn.
             if let Err(ClientError::Deadline { .. }) = results
-                && let Some(queue) = self.block_queues.disks.lock().get_mut(&disk_id)
+                && let Some(queue) = self.queues.lock().get_mut(&disk_id)
             {
                 batch.append(&mut queue.blocks);
             }
@@ -195,12 +204,14 @@ impl Inner {
         let (disk_id, count) = (orders[0].facts.disk_id, orders.len());
         if let [order] = orders[..] {
             let (written, _) = self
+                .disks
                 .call_block(disk_id, order, bytes, timeout, progress)
                 .await?;
             return Ok(vec![Ok(written.proof)]);
         }
         let request = WriteBlocks { orders };
         let (written, _) = self
+            .disks
             .call_block(disk_id, request, bytes, timeout, progress)
             .await?;
         if written.proofs.len() != count {

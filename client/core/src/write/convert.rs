@@ -22,7 +22,7 @@ use super::transient::{NewFile, TransientFile};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::maintenance::{Maintenance, OutdatedExtent};
-use crate::namespace::ExtentSource;
+use crate::metadata::ExtentSource;
 use crate::read::RebuildSource;
 
 /// A file, and the directory whose policies it follows.
@@ -88,7 +88,7 @@ impl Client {
             attributes: NO_ATTRIBUTES,
             note: format!("{purpose} of {file}"),
         };
-        let extent = encoded.to_request(avoided_disks(&self.inner).failed);
+        let extent = encoded.to_request(avoided_disks(&self.inner.disks).failed);
         scratch.create_with(extent).await
     }
 
@@ -151,7 +151,11 @@ impl Client {
             cookie: Some(cookie),
             version: None,
         };
-        let mut page = self.inner.fetch_extents(source, 0, self.deadline()).await?;
+        let mut page = self
+            .inner
+            .metadata
+            .fetch_extents(source, 0, self.deadline())
+            .await?;
         let extent = page.extents.pop().ok_or_else(|| {
             ClientError::from_shard(file.shard(), "no extent for content that it has accepted")
         })?;

@@ -14,8 +14,8 @@ use tokio_util::sync::CancellationToken;
 use super::writer::FileWriter;
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::QUERY_ATTEMPT;
-use crate::raw::shard::{poll_recall, shard_reply};
+use crate::shards::QUERY_ATTEMPT;
+use crate::shards::{poll_recall, shard_reply};
 
 /// A saved draft. Its owner renews it every [`DRAFT_RENEW_MS`](eggs_proto::DRAFT_RENEW_MS), and
 /// answers recalls with [`Client::await_recall`].
@@ -81,7 +81,7 @@ impl FileWriter {
 impl Client {
     /// Returns the number by which the shards know this client now, for [`DraftTerms::owner`].
     pub fn id(&self) -> u64 {
-        self.inner.leases.client_id()
+        self.inner.shards.leases.client_id()
     }
 
     /// Extends the deadline of a draft, and tells the shard its terms.
@@ -125,6 +125,7 @@ impl Client {
         };
         let ended = self
             .inner
+            .shards
             .change_deferred(draft.file.shard(), request, wanted, self.deadline())
             .await?;
         self.set_aside_away(ended, place).await;
@@ -142,8 +143,12 @@ impl Client {
         let query = ShardQuery::from(LookupName { dir, name });
         let request = ShardRequest::query(QueryRoute::Unrecalled, query.clone());
         let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
-        let reply = self.inner.call_unlocked(&call, self.deadline()).await?;
-        if let Some(places) = &self.inner.places {
+        let reply = self
+            .inner
+            .shards
+            .call_unlocked(&call, self.deadline())
+            .await?;
+        if let Some(places) = &self.inner.shards.places {
             places.learn_reply(Some(&query), &reply);
         }
         let found: Dentry = shard_reply(shard, reply)?;

@@ -2,17 +2,19 @@
 //!
 //! **Invariant:** a slow disk is never excluded at the cost of redundancy.
 
+use std::sync::Arc;
+
 use eggs_proto::redundancy::Occupancy;
 use eggs_proto::{Checksum, ClusterMap, DiskId, DiskInfo, EXCLUDE_MAX, ExtentPlan};
 
-use crate::client::Inner;
-use crate::health::{AvoidedDisks, NO_BLOCK, probe_disk};
+use crate::disks::DiskClient;
+use crate::disks::{AvoidedDisks, NO_BLOCK, probe_disk};
 
 /// Returns the disks to avoid, and starts probes that are due.
-pub(super) fn avoided_disks(inner: &Inner) -> AvoidedDisks {
-    let avoided = inner.disk_health.avoided();
+pub(super) fn avoided_disks(disks: &Arc<DiskClient>) -> AvoidedDisks {
+    let avoided = disks.health.avoided();
     for disk_id in &avoided.probes_due {
-        probe_disk(inner, *disk_id, NO_BLOCK, Checksum(0));
+        probe_disk(disks, *disk_id, NO_BLOCK, Checksum(0));
     }
     avoided
 }

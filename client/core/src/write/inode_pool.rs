@@ -39,8 +39,9 @@ impl PoolSource for InodeSource {
     ) -> BoxFuture<'static, Result<Vec<Self::Item>, ClientError>> {
         Box::pin(async move {
             let (inner, deadline) = (&self.client.inner, self.client.deadline());
-            let dir = inner.existing_directory(self.dir);
+            let dir = inner.shards.existing_directory(self.dir);
             inner
+                .shards
                 .change_deferred(
                     self.shard,
                     ReserveFiles { dir, count },

@@ -54,7 +54,7 @@ pub(super) async fn store_safely(
         };
         transient.client.shard_change(file.shard(), change)
     };
-    let placed = match restart(avoided_disks(inner).failed).await {
+    let placed = match restart(avoided_disks(&inner.disks).failed).await {
         Err(ClientError::Refused(Refusal::NoSpace { .. })) => restart(Vec::new()).await?,
         placed => placed?,
     };

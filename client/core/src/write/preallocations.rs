@@ -71,14 +71,18 @@ impl PoolSource for PreallocationSource {
         Box::pin(async move {
             let (Self { client, key, .. }, inner) = (&self, &self.client.inner);
             let (map, plan) = (inner.cluster.map(), key.plan);
-            let exclude = choose_exclusions(&map, plan, PAGE_BYTES as u64, &avoided_disks(inner));
+            let exclude = choose_exclusions(&map, plan, PAGE_BYTES as u64, &avoided_disks(&inner.disks));
             let request = PreallocateExtents {
-                dir: inner.existing_directory(self.dir),
+                dir: inner.shards.existing_directory(self.dir),
                 extent: NewExtent::for_preallocation(plan.placement, plan.scheme, exclude),
                 count,
             };
-            let preallocated =
-                inner.change_deferred(key.shard, request, wanted.as_ref(), client.deadline());
+            let preallocated = inner.shards.change_deferred(
+                key.shard,
+                request,
+                wanted.as_ref(),
+                client.deadline(),
+            );
             let preallocations = preallocated
                 .await?
                 .into_iter()
@@ -112,7 +116,7 @@ impl FileWriter {
         let plan = policies.plan_extent(size);
         let inner = &self.client.inner;
         if plan.interim.is_some()
-            && plan_around_outage(&inner.cluster.map(), plan, &avoided_disks(inner).failed)
+            && plan_around_outage(&inner.cluster.map(), plan, &avoided_disks(&inner.disks).failed)
                 .is_some()
         {
             return Ok(None);
@@ -171,7 +175,7 @@ async fn take_preallocation(
         Err(ClientError::Refused(_)) => None, // the writer asks by itself, with fewer exclusions
         taken => taken?,
     };
-    let (map, failed) = (inner.cluster.map(), avoided_disks(&inner).failed);
+    let (map, failed) = (inner.cluster.map(), avoided_disks(&inner.disks).failed);
     let takes_writes = |block: &PlacedBlock| {
         let disk_id = block.facts.disk_id;
         !failed.contains(&disk_id) && map.disk(disk_id).is_some_and(|it| it.state.takes_writes())

@@ -22,9 +22,9 @@ use super::spare_domains::{SpareDomain, SpareDomains};
 use super::stragglers::{StragglerAction, StragglerDetector};
 use super::transient::TransientFile;
 use super::write_block::{RENEW_AFTER, write_block};
+use crate::disks::DiskFault;
 use crate::error::ClientError;
 use crate::flow::{IdleDeadline, Lateness, LinkTransfer};
-use crate::health::DiskFault;
 
 /// Maximum number of disks to try per block.
 const TRIES_MAX: usize = 6;
@@ -194,7 +194,7 @@ impl ExtentStore<'_> {
                 is_last: last,
             };
             let (file, offset) = (self.transient.file, self.offset);
-            let disk_health = &self.transient.client.inner.disk_health;
+            let disk_health = &self.transient.client.inner.disks.health;
             let mut is_unanswered = false;
             let spare_domains = match self.try_disk(&mut place, block.clone(), attempt).await {
                 WriteOutcome::Proved(proof) => return Ok((place, proof)),
@@ -261,7 +261,7 @@ impl ExtentStore<'_> {
         attempt: WriteAttempt<'_>,
     ) -> WriteOutcome {
         let inner = &self.transient.client.inner;
-        let transfer = inner.uploads.prepare_transfer(block.len() as u64);
+        let transfer = inner.disks.uploads.prepare_transfer(block.len() as u64);
         if let Err(error) = transfer.begin(attempt.deadline).await {
             return WriteOutcome::Failed(error);
         }
@@ -315,7 +315,7 @@ impl ExtentStore<'_> {
                     .wait_until_straggling(transfer, StragglerAction::Move)
                     .await;
                 if lateness == Lateness::Slow {
-                    inner.suspect_slow_link(place.facts.disk_id);
+                    inner.disks.suspect_slow_link(place.facts.disk_id);
                 }
                 // If a second disk of the host is late as well, the host is the cause.
                 let tries_sibling = attempt.is_first
@@ -357,7 +357,7 @@ impl ExtentStore<'_> {
         let inner = &transient.client.inner;
         let mut exclude = match spare_domains {
             SpareDomain::Taken => to_avoid(transient),
-            SpareDomain::None => avoided_disks(inner).failed,
+            SpareDomain::None => avoided_disks(&inner.disks).failed,
         };
         exclude.retain(|disk_id| !tried.contains(disk_id));
         exclude.truncate(EXCLUDE_MAX.saturating_sub(tried.len()));
@@ -381,13 +381,16 @@ impl ExtentStore<'_> {
             exclude,
         };
         let shard = transient.file.shard();
-        let placed = inner.change(shard, change, self.deadline.get()).await?;
+        let placed = inner
+            .shards
+            .change(shard, change, self.deadline.get())
+            .await?;
         Ok(placed.into_iter().find(|new| new.index == index))
     }
 }
 
 /// Returns the disks that blocks should not move to; failed ones come first.
 fn to_avoid(transient: &TransientFile) -> Vec<DiskId> {
-    let avoided = avoided_disks(&transient.client.inner);
+    let avoided = avoided_disks(&transient.client.inner.disks);
     [avoided.failed, avoided.slow].concat()
 }

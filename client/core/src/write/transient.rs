@@ -46,7 +46,7 @@ impl NewFile {
     /// Creates the file without content.
     pub(super) async fn create(self) -> Result<Arc<TransientFile>, ClientError> {
         let change = ShardChange::CreateTransient(CreateTransient {
-            dir: self.client.inner.existing_directory(self.dir),
+            dir: self.client.inner.shards.existing_directory(self.dir),
             attributes: self.attributes,
             note: self.note,
         });
@@ -60,7 +60,7 @@ impl NewFile {
         extent: NewExtent,
     ) -> Result<(Arc<TransientFile>, Vec<PlacedBlock>), ClientError> {
         let change = ShardChange::CreateWithExtent(CreateWithExtent {
-            dir: self.client.inner.existing_directory(self.dir),
+            dir: self.client.inner.shards.existing_directory(self.dir),
             attributes: self.attributes,
             note: self.note,
             extent,

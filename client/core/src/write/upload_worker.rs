@@ -149,7 +149,7 @@ impl UploadWorker {
                 .await?;
             }
             PieceContent::Blocks(bytes) => {
-                let needed = self.plan.client.inner.uploads.stream_bytes(0)
+                let needed = self.plan.client.inner.disks.uploads.stream_bytes(0)
                     / piece.policies.extent_bytes_max();
                 let in_flight = (needed as usize / 2).clamp(IN_FLIGHT_MIN, IN_FLIGHT_MAX);
                 self.wait_for_stores(in_flight - 1).await;
@@ -186,7 +186,7 @@ impl UploadWorker {
     ) -> Result<(EncodedExtent, PlacedExtent), ClientError> {
         let inner = self.plan.client.inner.clone();
         if plan.interim.is_some() {
-            let failed = avoided_disks(&inner).failed;
+            let failed = avoided_disks(&inner.disks).failed;
             plan = plan_around_outage(&inner.cluster.map(), plan, &failed).unwrap_or(plan);
         }
         loop {
@@ -210,7 +210,7 @@ impl UploadWorker {
     ) -> Result<PlacedExtent, ClientError> {
         let inner = &self.plan.client.inner;
         let (map, block_bytes) = (inner.cluster.map(), encoded.layout.block_bytes());
-        let exclude = choose_exclusions(&map, encoded.plan, block_bytes, &avoided_disks(inner));
+        let exclude = choose_exclusions(&map, encoded.plan, block_bytes, &avoided_disks(&inner.disks));
         let all_welcome = exclude.is_empty();
         let mut extent = encoded.to_request(exclude);
         match self.place_at(offset, extent.clone()).await {

@@ -50,6 +50,7 @@ pub(crate) async fn write_block(
                 watcher.inspect(|it| it.follow(progress.clone()));
             };
             match inner
+                .block_queues
                 .send_block(order, block.clone(), bundle, timeout, watch)
                 .await
             {

@@ -365,7 +365,11 @@ impl FileWriter {
             .await;
         if permit.is_some() {
             // The queue for memory has moved, so the writers behind this one go on waiting.
-            client.inner.uploads.note_busy(tokio::time::Instant::now());
+            client
+                .inner
+                .disks
+                .uploads
+                .note_busy(tokio::time::Instant::now());
         }
         let loading = self
             .tail

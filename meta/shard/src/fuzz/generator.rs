@@ -5,14 +5,7 @@ use eggs_generator::random::Random;
 use eggs_generator::values;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::fsck::{RecountFrom, ShardFix};
-use eggs_proto::shard::{
-    AbortForeign, AbortTransient, AddHole, AddInline, AddReference, AdvanceTime, AssignToHdd,
-    BeginCollect, BeginRepair, CertifyExtent, CollectVersion, CreateTransient, CreateWithExtent,
-    DestroyTransient, ErasedBlock, ExtentProofs, FinishRepair, GarbageErased, KeepAlive,
-    LastContent, NewTransient, Publish, PublishTarget, RemoveDirectory, RepairTarget, Replace,
-    ReplaceBlocks, ReportTrees, ReserveFiles, ReserveName, RestartExtent, SettleTrees,
-    ShardChange as C, ShardQuery, ShardReply, ShareExtents, UndeleteFile, VersionKey,
-};
+use eggs_proto::shard::{AbortForeign, AbortTransient, AddHole, AddInline, AddReference, AdvanceTime, AssignToHdd, BeginCollect, BeginRepair, CertifyExtent, CollectVersion, CreateTransient, CreateWithExtent, DestroyTransient, ErasedBlock, ExtentProofs, FinishRepair, GarbageErased, KeepAlive, LastContent, NewTransient, Publish, PublishTarget, RemoveDirectory, RepairTarget, Replace, ReplaceBlocks, ReportTrees, ReserveFiles, ReserveName, RestartExtent, SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents, UndeleteFile, VersionKey, TransientPage, VisitFiles, InodePage, VisitTransients};
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
     BlockFacts, BlockId, Checksum, Cookie, DiskId, ExtentBlock, ExtentBody, FileTime, InodeId,

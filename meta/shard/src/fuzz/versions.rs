@@ -1,15 +1,7 @@
 //! Generates commits, drafts and locks.
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{
-    AbandonedStep, CommitContent, ContentChange, CreateTransient, DelegateDirectories,
-    DelegatedAction, DelegatedChange, DelegationBatch, DelegationStage, DestroyTransient,
-    DraftAccess, DraftEnding, DraftTerms, EndDraft, ExtentProofs, FinishedFile, KeepOld,
-    LastContent, LockKind, LockRange, LockSpace, MakeSubdirectory, MoveFile, NewContent,
-    NewTransient, PageEdit, PreallocateExtents, RemoveSubdirectory, RenewDraft, Replace, SaveDraft,
-    SetLocks, SettleAbandoned, ShardChange as C, ShardQuery, ShardReply, TraceAncestors,
-    TransientInfo, WatchFiles,
-};
+use eggs_proto::shard::{AbandonedStep, CommitContent, ContentChange, CreateTransient, DelegateDirectories, DelegatedAction, DelegatedChange, DelegationBatch, DelegationStage, DestroyTransient, DraftAccess, DraftEnding, DraftTerms, EndDraft, ExtentProofs, FinishedFile, KeepOld, LastContent, LockKind, LockRange, LockSpace, MakeSubdirectory, MoveFile, NewContent, NewTransient, PageEdit, PreallocateExtents, RemoveSubdirectory, RenewDraft, Replace, SaveDraft, SetLocks, SettleAbandoned, ShardChange as C, ShardQuery, ShardReply, TraceAncestors, TransientInfo, WatchFiles, VisitTransients, TransientPage};
 use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, QuotaRule, ShardId};
 
 use super::generator::{ChangeGenerator, dir_of};

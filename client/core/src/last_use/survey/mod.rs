@@ -129,7 +129,7 @@ impl Client {
         dir: InodeId,
         trees: &PolicyBeginnings,
     ) -> Result<(LastUse, KnownUses), ClientError> {
-        let ancestors = self.inner.ancestors(dir, self.deadline()).await?;
+        let ancestors = self.inner.metadata.ancestors(dir, self.deadline()).await?;
         let policy_of = |dir| trees.get(&dir).map(UseFingerprint::of_facts);
         let seen = Vec::from_iter(ancestors.map(|dir| (dir.to_catalog(), policy_of(dir))));
         let known = self.fetch_uses(&seen).await?;
@@ -236,7 +236,11 @@ impl<'a, O: SurveyObserver> TreeSurvey<'a, O> {
         let client = self.client;
         let (above, known) = client.fetch_uses_above(dir, &self.trees).await?;
         self.record_arrivals(&known).await?;
-        let mut ancestors = client.inner.ancestors(dir, client.deadline()).await?;
+        let mut ancestors = client
+            .inner
+            .metadata
+            .ancestors(dir, client.deadline())
+            .await?;
         let top = PendingPage {
             dir,
             parent: dir,

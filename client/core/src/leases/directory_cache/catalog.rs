@@ -30,7 +30,7 @@ impl DirectoryCache {
         self.cached_dentry(now, tree, &key)
     }
 
-    pub(super) fn catalog_attributes(&self, now: Duration, tree: InodeId) -> Option<Attributes> {
+    pub(crate) fn catalog_attributes(&self, now: Duration, tree: InodeId) -> Option<Attributes> {
         self.cached_dentry(now, tree, &None)?.attributes
     }
 

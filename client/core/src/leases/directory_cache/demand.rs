@@ -14,7 +14,7 @@ use eggs_proto::{LEASED_NAMES_MAX, NameHash};
 use serde::{Deserialize, Serialize};
 
 /// A page has about so many names at most. The first lease of a small directory brings its names.
-pub(super) const PAGE_NAMES_MAX: u32 = if cfg!(test) { 3 } else { 256 };
+pub(crate) const PAGE_NAMES_MAX: u32 = if cfg!(test) { 3 } else { 256 };
 /// The cache could not keep the pages of a directory with more names.
 const PAGED_NAMES_MAX: u64 = 1 << 18;
 /// A query costs about as much as so many names in a lease.
@@ -27,7 +27,7 @@ const EXTENTS_PAUSE: Duration = Duration::from_secs(10);
 
 /// Something that the cache lacks.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Miss {
+pub(crate) enum Miss {
     /// A name, or the attributes of its file.
     Lookup(NameHash),
     /// The extents of the file with this name.
@@ -54,7 +54,7 @@ pub(crate) enum NamesOffer {
 
 /// The misses of a directory since its names have last changed.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct NameDemand {
+pub(crate) struct NameDemand {
     lookups: u64,
     opens: u64,
     /// The pages that the client has asked for. What they have left out, it asks for singly.
@@ -64,7 +64,7 @@ pub(super) struct NameDemand {
 
 impl NameDemand {
     /// Counts a miss in a directory of `size` names. Returns what is worth a request by now.
-    pub(super) fn count_miss(
+    pub(crate) fn count_miss(
         &mut self,
         now: Duration,
         miss: Miss,
@@ -109,7 +109,7 @@ impl NameDemand {
     }
 
     /// Notes that the client asks for these names.
-    pub(super) fn note_request(&mut self, now: Duration, wanted: WantedNames) {
+    pub(crate) fn note_request(&mut self, now: Duration, wanted: WantedNames) {
         let HashRange { first, last } = wanted.hashes;
         if wanted.hashes == HashRange::ALL && wanted.with_extents {
             self.extents_paused_until = now + EXTENTS_PAUSE;
@@ -119,7 +119,7 @@ impl NameDemand {
     }
 
     /// Begins to count anew, because the cache has got all names, or has lost them.
-    pub(super) fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         (self.lookups, self.opens) = (0, 0);
         self.pages.clear();
     }

@@ -21,16 +21,16 @@ pub(crate) enum NameState {
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct CachedName {
-    pub(super) stands: NameState,
+pub(crate) struct CachedName {
+    pub(crate) stands: NameState,
     /// Logical time of the last change of this name by this client; 0 if there was none.
-    pub(super) ended: u64,
+    pub(crate) ended: u64,
     /// True if the lease has told the name, but does not cover its file.
-    pub(super) is_uncovered: bool,
+    pub(crate) is_uncovered: bool,
 }
 
 impl CachedName {
-    pub(super) const fn new(stands: NameState, ended: u64) -> Self {
+    pub(crate) const fn new(stands: NameState, ended: u64) -> Self {
         Self {
             stands,
             ended,
@@ -40,10 +40,10 @@ impl CachedName {
 }
 
 /// A name after its hash, which is its place in the listing.
-pub(super) type NameKey = (NameHash, Name);
+pub(crate) type NameKey = (NameHash, Name);
 
 #[derive(Debug, Default)]
-pub(super) struct KnownNames {
+pub(crate) struct KnownNames {
     entries: BTreeMap<NameKey, CachedName>,
     told: RangeInclusiveSet<u64>,
 }
@@ -68,22 +68,22 @@ impl<'de> Deserialize<'de> for KnownNames {
 
 impl KnownNames {
     /// The names of a directory that is known to have none.
-    pub(super) fn of_empty_directory() -> Self {
+    pub(crate) fn of_empty_directory() -> Self {
         let mut names = Self::default();
         names.begin_range(HashRange::ALL, 0);
         names
     }
 
     /// The number of entries and ranges, which take about the same memory.
-    pub(super) fn weight(&self) -> usize {
+    pub(crate) fn weight(&self) -> usize {
         self.entries.len() + self.told.len()
     }
 
-    pub(super) fn get(&self, key: &NameKey) -> Option<&CachedName> {
+    pub(crate) fn get(&self, key: &NameKey) -> Option<&CachedName> {
         self.entries.get(key)
     }
 
-    pub(super) fn state_of(&self, key: &NameKey) -> NameState {
+    pub(crate) fn state_of(&self, key: &NameKey) -> NameState {
         match self.entries.get(key) {
             Some(entry) => entry.stands,
             None if self.told.contains(&key.0.0) => NameState::Free,
@@ -91,13 +91,13 @@ impl KnownNames {
         }
     }
 
-    pub(super) fn insert(&mut self, key: NameKey, entry: CachedName) {
+    pub(crate) fn insert(&mut self, key: NameKey, entry: CachedName) {
         self.entries.insert(key, entry);
     }
 
     /// Stores what the shard has answered, unless this client has changed the name after the
     /// logical time `asked`. Returns the entry if it has stored it.
-    pub(super) fn learn(
+    pub(crate) fn learn(
         &mut self,
         key: NameKey,
         stands: NameState,
@@ -112,7 +112,7 @@ impl KnownNames {
 
     /// Takes all names of a range for free, except those that this client has changed after
     /// `asked`. The caller then passes the others to [`KnownNames::learn`].
-    pub(super) fn begin_range(&mut self, hashes: HashRange, asked: u64) {
+    pub(crate) fn begin_range(&mut self, hashes: HashRange, asked: u64) {
         let within = self
             .entries
             .range_mut((least_key(hashes.first), Bound::Unbounded));
@@ -125,7 +125,7 @@ impl KnownNames {
 
     /// Forgets everything, because another client may have changed the directory. The changes of
     /// this client after `asked` may be newer or older than that, so their names stay unknown.
-    pub(super) fn restart(&mut self, asked: u64) {
+    pub(crate) fn restart(&mut self, asked: u64) {
         self.told.clear();
         self.entries.retain(|_, entry| {
             entry.stands = NameState::Unknown;
@@ -134,17 +134,17 @@ impl KnownNames {
     }
 
     /// Returns true if leases have told the whole listing.
-    pub(super) fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.end_of_range(HashRange::ALL.first) == Some(HashRange::ALL.last)
     }
 
     /// The last hash of the told range that has this one.
-    pub(super) fn end_of_range(&self, hash: NameHash) -> Option<NameHash> {
+    pub(crate) fn end_of_range(&self, hash: NameHash) -> Option<NameHash> {
         self.told.get(&hash.0).map(|range| NameHash(*range.end()))
     }
 
     /// The number of names in the directory, if all are known.
-    pub(super) fn count(&self) -> Option<u64> {
+    pub(crate) fn count(&self) -> Option<u64> {
         self.is_complete().then_some(())?;
         let mut states = self.entries.values().map(|entry| entry.stands);
         states.try_fold(0, |count, stands| match stands {
@@ -155,7 +155,7 @@ impl KnownNames {
     }
 
     /// The entries after a position of the listing.
-    pub(super) fn entries_after(
+    pub(crate) fn entries_after(
         &self,
         after: Option<&DirectoryCursor>,
     ) -> impl Iterator<Item = (&NameKey, NameState)> {

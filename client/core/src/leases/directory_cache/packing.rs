@@ -75,7 +75,7 @@ impl DirectoryCache {
         }
     }
 
-    pub(super) fn unpack_directory(&mut self, dir: InodeId) {
+    pub(crate) fn unpack_directory(&mut self, dir: InodeId) {
         if !self.directories.contains_key(&dir)
             && let Some(mut directory) = self.packed.take(dir)
         {
@@ -86,7 +86,7 @@ impl DirectoryCache {
     }
 
     /// Unpacks a directory, and the file that a lookup in it leads to.
-    pub(super) fn unpack_for_use(&mut self, dir: InodeId, used: DirectoryUse<'_>) {
+    pub(crate) fn unpack_for_use(&mut self, dir: InodeId, used: DirectoryUse<'_>) {
         self.unpack_directory(dir);
         if let DirectoryUse::Lookup(name) = used
             && self.files.packed_bytes() > 0
@@ -98,7 +98,7 @@ impl DirectoryCache {
     }
 
     /// Returns the entry of a directory, which may be new.
-    pub(super) fn provide_directory(&mut self, dir: InodeId) -> &mut CachedDirectory {
+    pub(crate) fn provide_directory(&mut self, dir: InodeId) -> &mut CachedDirectory {
         self.unpack_directory(dir);
         self.directories.entry(dir).or_default()
     }

@@ -28,18 +28,18 @@ pub(crate) enum PathLease {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct PathDemand {
+pub(crate) struct PathDemand {
     uses_to_skip: u32,
     pause: Duration,
     refused_until: Duration,
 }
 
 impl PathDemand {
-    pub(super) const fn note_own_change(&mut self) {
+    pub(crate) const fn note_own_change(&mut self) {
         self.uses_to_skip = USES_AFTER_CHANGE;
     }
 
-    pub(super) fn note_answer(&mut self, now: Duration, lease: Option<&Lease>) {
+    pub(crate) fn note_answer(&mut self, now: Duration, lease: Option<&Lease>) {
         self.pause = match lease {
             Some(_) => Duration::ZERO,
             None => (2 * self.pause).clamp(PAUSE_MIN, REFUSED),
@@ -50,7 +50,7 @@ impl PathDemand {
 
 impl CachedDirectory {
     /// Returns the path lease to ask for, when the mount asks for no ordinary one.
-    pub(super) fn choose_path_lease(&mut self, now: Duration) -> Option<PathLease> {
+    pub(crate) fn choose_path_lease(&mut self, now: Duration) -> Option<PathLease> {
         if self.is_leased(now) || self.asking > 0 || !self.delegated_until.is_zero() {
             return None;
         }
@@ -65,7 +65,7 @@ impl CachedDirectory {
     }
 
     /// Caches the reply to a request from the logical time `asked`.
-    pub(super) fn learn_subdirectories(&mut self, dir: InodeId, names: &[LeasedName], asked: u64) {
+    pub(crate) fn learn_subdirectories(&mut self, dir: InodeId, names: &[LeasedName], asked: u64) {
         for leased in names {
             let stands = NameState::Inode(leased.inode, leased.created);
             self.names

@@ -15,7 +15,7 @@ const HEAT: Duration = Duration::from_secs(1);
 /// The client renews a lease with less remaining time than this.
 const PROLONG: Duration = Duration::from_millis(20);
 /// Pause after the shard refused a lease.
-pub(super) const REFUSED: Duration = Duration::from_secs(1);
+pub(crate) const REFUSED: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WantedLease {

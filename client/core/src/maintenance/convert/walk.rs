@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::target::OutdatedExtent;
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::namespace::ExtentSource;
+use crate::metadata::ExtentSource;
 use crate::tree::WalkPosition;
 
 /// Files that are visited at the same time.
@@ -146,6 +146,7 @@ impl ConversionBatch {
         while let Some(offset) = next {
             let page = client
                 .inner
+                .metadata
                 .fetch_extents(source, offset, client.deadline())
                 .await?;
             next = page.extents.last().map(Extent::end).filter(|_| page.more);

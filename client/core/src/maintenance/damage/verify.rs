@@ -10,7 +10,7 @@ use futures::future::join_all;
 use super::search::is_gone;
 use crate::error::ClientError;
 use crate::maintenance::Maintenance;
-use crate::namespace::ExtentSource;
+use crate::metadata::ExtentSource;
 
 /// The condition of a block on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,6 +161,7 @@ impl Maintenance<'_> {
         let source = ExtentSource::current(file);
         match self
             .inner
+            .metadata
             .fetch_extents(source, offset, self.deadline())
             .await
         {

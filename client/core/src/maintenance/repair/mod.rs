@@ -17,9 +17,9 @@ use eggs_proto::{DiskId, EXCLUDE_MAX, Extent, InodeId, MacTag};
 use futures::future::join_all;
 use tokio::time::Instant;
 
+use crate::disks::DiskFault;
 use crate::error::ClientError;
 use crate::flow::IdleDeadline;
-use crate::health::DiskFault;
 use crate::maintenance::Maintenance;
 use crate::read::{RebuildSource, RebuiltBlock};
 use crate::write::{RENEW_AFTER, write_block};
@@ -76,7 +76,7 @@ impl Maintenance<'_> {
         source: RebuildSource,
     ) -> Result<Repaired, ClientError> {
         let shard = file.shard();
-        let mut exclude = self.inner.disk_health.avoided().failed;
+        let mut exclude = self.inner.disks.health.avoided().failed;
         exclude.extend(avoid.iter().take(EXCLUDE_MAX.saturating_sub(exclude.len())));
         let begin = || ExtentRepair::new(file, extent, indexes, exclude.clone());
         let Some(mut repair) = begin() else {
@@ -162,14 +162,19 @@ impl Maintenance<'_> {
         bytes: Bytes,
     ) -> Result<MacTag, ClientError> {
         let deadline = IdleDeadline::new(self.deadline());
-        let transfer = self.inner.uploads.prepare_transfer(bytes.len() as u64);
+        let transfer = self
+            .inner
+            .disks
+            .uploads
+            .prepare_transfer(bytes.len() as u64);
         transfer.begin(&deadline).await?;
         let written =
             write_block(&self.inner, place, bytes.into(), None, &transfer, &deadline).await;
         if let Err(error) = &written {
             let disk_id = place.facts.disk_id;
             self.inner
-                .disk_health
+                .disks
+                .health
                 .record_fault(disk_id, DiskFault::WriteRefused);
             tracing::info!(%disk_id, %error, "cannot write a repaired block");
         }

@@ -12,7 +12,7 @@ const LAST_ATTEMPT_MAX: Duration = Duration::from_secs(2);
 
 /// The pauses of one operation that is refused with `Refusal::Locked`.
 #[derive(Debug, Default)]
-pub(super) struct LockWait {
+pub(crate) struct LockWait {
     backoff: Backoff,
     /// No attempt begins after this time. The first pause sets it.
     last_attempt: Option<Deadline>,
@@ -20,7 +20,7 @@ pub(super) struct LockWait {
 
 impl LockWait {
     /// Sleeps until the next attempt. Returns false if the caller has to report the lock instead.
-    pub(super) async fn back_off(&mut self, deadline: Deadline) -> bool {
+    pub(crate) async fn back_off(&mut self, deadline: Deadline) -> bool {
         let last_attempt = *self.last_attempt.get_or_insert_with(|| {
             let left = deadline.remaining().unwrap_or_default();
             deadline.at_most(left - (left / 5).min(LAST_ATTEMPT_MAX))

@@ -15,7 +15,7 @@ use eggs_proto::block::{BlockRefusal, ReportBlock};
 use eggs_proto::{BlockId, BlockState, DiskId, ExtentBlock, InodeId};
 use tokio::sync::Semaphore;
 
-use crate::client::Inner;
+use super::DiskClient;
 
 /// Pause between two reports of one block.
 const AGAIN: Duration = Duration::from_secs(60);
@@ -89,15 +89,15 @@ impl From<&BlockRefusal> for RefusedRead {
     }
 }
 
-impl Inner {
+impl DiskClient {
     /// Reports a bad block in the background. Its disk checks it soon and has it repaired.
-    pub(crate) fn report_block(&self, place: ExtentPosition, block: &ExtentBlock) {
+    pub(crate) fn report_block(self: &Arc<Self>, place: ExtentPosition, block: &ExtentBlock) {
         if block.state == BlockState::Damaged {
             return; // the shard has it already
         }
         let (disk_id, block) = (block.disk_id, block.block);
         let known = (disk_id, block);
-        let reports = &self.reports;
+        let reports = &self.damage_reports;
         if reports.recent.get(known).is_some() {
             return;
         }
@@ -105,9 +105,10 @@ impl Inner {
             return; // the next read reports it
         };
         reports.recent.insert(known, (), AGAIN);
-        let (Some(inner), Some(())) = (self.shared_handle(), reports.recent.get(known)) else {
-            return;
-        };
+        if reports.recent.get(known).is_none() {
+            return; // the table is full
+        }
+        let disks = Arc::clone(self);
         let request = ReportBlock {
             disk_id,
             block,
@@ -116,12 +117,12 @@ impl Inner {
         };
         self.runtime.spawn(async move {
             let _held = permit;
-            let told = inner
+            let told = disks
                 .call_block(disk_id, request, Bytes::new(), TIMEOUT, &Default::default())
                 .await;
             if let Err(error) = told {
                 tracing::debug!(%disk_id, %block, %error, "cannot report a damaged block");
-                inner.reports.recent.insert(known, (), RETRY);
+                disks.damage_reports.recent.insert(known, (), RETRY);
             }
         });
     }

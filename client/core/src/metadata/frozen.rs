@@ -14,19 +14,19 @@
 
 use std::time::Duration;
 
-use crate::raw::shard::shard_reply;
+use crate::shards::shard_reply;
 use eggs_cluster::Deadline;
 use eggs_proto::shard::{
     Dentry, GetXattr, Lease, LeasedNames, ListDirectory, ListExtents, ListXattrs, ListingPage,
     LookupName, QueryRequest, ReadLink, ShardQuery as Q, ShardReply, StatInode, WalkPath,
     WalkedPath,
 };
-use eggs_proto::{InodeId, Name, QuotaRule, Refusal, decode, encode};
+use eggs_proto::{InodeId, Name,  Refusal, decode, encode};
 use parking_lot::Mutex;
 use quick_cache::unsync::Cache;
 use quick_cache::{UnitWeighter, Weighter};
 
-use crate::client::{Client, Inner};
+use super::MetadataCache;
 use crate::error::ClientError;
 use crate::leases::boot_time;
 use crate::memory_cache::bounded_cache;
@@ -190,7 +190,7 @@ fn frozen_subject(query: &Q) -> Option<InodeId> {
     inode.is_frozen().then_some(*inode)
 }
 
-impl Inner {
+impl MetadataCache {
     /// Returns the file that a frozen one is a copy of, if its shard tells that. Any other file is
     /// its own source.
     pub(crate) async fn source_of(&self, file: InodeId) -> InodeId {
@@ -206,16 +206,8 @@ impl Inner {
 
     /// Learns the sources of frozen files with one query, unless the cluster fails.
     pub(crate) async fn fetch_sources(&self, mut files: Vec<InodeId>) {
-        let Some(inner) = self.shared_handle() else {
-            return;
-        };
-        let client = Client {
-            inner,
-            timeout: self.config.timeout,
-            quota_rule: QuotaRule::Strict,
-        };
         files.retain(|file| !self.frozen.sources.lock().contains_key(file));
-        let sources = match client.describe_frozen(&files).await {
+        let sources = match self.shards.describe_frozen(&files, self.timeout).await {
             Ok(found) => found.into_iter().map(|it| it.source).collect(),
             // An identity with users may not ask. Its snapshots have keys of their own.
             Err(ClientError::Refused(_)) => files.clone(),
@@ -234,14 +226,15 @@ impl Inner {
     ) -> Result<R::Reply, ClientError> {
         let query: Q = query.into();
         let is_admitted = |_: &ShardAnswer| {
-            self.places.is_none() || boot_time() < *self.frozen.admitted.lock() + ADMISSION_TRUSTED
+            self.shards.places.is_none()
+                || boot_time() < *self.frozen.admitted.lock() + ADMISSION_TRUSTED
         };
         let Some(answer) = self.frozen.find_answer(&query).filter(is_admitted) else {
             let reply = self.query_and_cache(inode, query, deadline).await?;
             return shard_reply(inode.shard(), reply);
         };
         let reply = answer?;
-        if let Some(places) = &self.places {
+        if let Some(places) = &self.shards.places {
             places.learn_reply(Some(&query), &reply);
         }
         shard_reply(inode.shard(), reply)
@@ -257,7 +250,7 @@ impl Inner {
         let query: Q = query.into();
         let copy = inode.is_read_only().then(|| query.clone());
         let asked = copy.as_ref().map(|_| boot_time()).unwrap_or_default();
-        let answer = self.query(inode.shard(), query, deadline).await;
+        let answer = self.shards.query(inode.shard(), query, deadline).await;
         match (&copy, &answer) {
             (Some(query), Ok(reply)) => {
                 *self.frozen.admitted.lock() = asked;

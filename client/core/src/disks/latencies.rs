@@ -25,7 +25,7 @@ impl Default for ReadLatency {
 }
 
 impl ReadLatency {
-    pub(super) fn record(&self, took: Duration) {
+    pub(crate) fn record(&self, took: Duration) {
         let mut estimate = self.0.lock();
         let step = (*estimate * 0.05).max(0.5);
         if took.as_secs_f64() * 1000.0 > *estimate {

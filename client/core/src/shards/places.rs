@@ -13,7 +13,6 @@ use parking_lot::Mutex;
 use quick_cache::UnitWeighter;
 use quick_cache::unsync::Cache;
 
-use crate::client::Client;
 use crate::memory_cache::bounded_cache;
 
 const PLACES_MAX: usize = 65_536;
@@ -28,32 +27,20 @@ impl Default for FilePlaces {
     }
 }
 
-impl Client {
-    /// Returns where a restricted client has seen the files that their shards may not find.
-    pub fn file_places(&self) -> Vec<(InodeId, FilePlace)> {
-        let Some(places) = &self.inner.places else {
-            return Vec::new();
-        };
-        let places = places.0.lock();
-        let all = places.iter();
-        all.map(|(file, place)| (*file, place.clone())).collect()
-    }
-
-    /// Tells a restricted client where an earlier process has seen a file. The shard checks that.
-    pub fn note_file_place(&self, file: InodeId, place: FilePlace) {
-        if let Some(places) = &self.inner.places {
-            places.put(file, place);
-        }
-    }
-}
-
 impl FilePlaces {
     /// Returns where a file is, if its shard may not know.
     pub(crate) fn get(&self, file: InodeId) -> Option<FilePlace> {
         self.0.lock().get(&file).cloned()
     }
 
-    fn put(&self, file: InodeId, place: FilePlace) {
+    /// Returns all places that the client remembers.
+    pub(crate) fn list_all(&self) -> Vec<(InodeId, FilePlace)> {
+        let places = self.0.lock();
+        let all = places.iter();
+        all.map(|(file, place)| (*file, place.clone())).collect()
+    }
+
+    pub(crate) fn put(&self, file: InodeId, place: FilePlace) {
         self.0.lock().insert(file, place);
     }
 

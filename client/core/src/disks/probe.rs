@@ -1,14 +1,14 @@
 //! Background probes: one small read tells whether a suspected disk is fast again.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_proto::{BlockId, Checksum, DiskId};
 use tokio::time::Instant;
 
-use crate::client::Inner;
+use super::{DiskClient, RefusedRead};
 use crate::error::ClientError;
-use crate::reports::RefusedRead;
 
 /// Time-out of a probe. The request itself records a time-out as a failure.
 const ANSWER: Duration = Duration::from_secs(2);
@@ -20,14 +20,17 @@ pub(crate) const NO_BLOCK: BlockId = BlockId(0);
 ///
 /// The disk becomes trusted again if it replies as fast as a read expects. The reply may be the
 /// page or a permanent refusal, because both need a working disk.
-pub(crate) fn probe_disk(inner: &Inner, disk_id: DiskId, block: BlockId, checksum: Checksum) {
-    let Some(inner) = inner.shared_handle() else {
-        return;
-    };
-    inner.runtime.clone().spawn(async move {
+pub(crate) fn probe_disk(
+    disks: &Arc<DiskClient>,
+    disk_id: DiskId,
+    block: BlockId,
+    checksum: Checksum,
+) {
+    let disks = Arc::clone(disks);
+    disks.runtime.clone().spawn(async move {
         let began = Instant::now();
-        let request = inner.read_request(disk_id, block, checksum, 0..1);
-        let is_well = match inner
+        let request = disks.read_request(disk_id, block, checksum, 0..1);
+        let is_well = match disks
             .call_block(disk_id, request, Bytes::new(), ANSWER, &Default::default())
             .await
         {
@@ -35,9 +38,9 @@ pub(crate) fn probe_disk(inner: &Inner, disk_id: DiskId, block: BlockId, checksu
             Err(ClientError::Block { refusal, .. }) => !RefusedRead::from(&refusal).is_temporary,
             Err(_) => false,
         };
-        if is_well && began.elapsed() <= inner.latencies.hedge_after() {
+        if is_well && began.elapsed() <= disks.latencies.hedge_after() {
             tracing::debug!(%disk_id, "a suspected disk is fast again");
-            inner.disk_health.mark_healthy(disk_id);
+            disks.health.mark_healthy(disk_id);
         }
     });
 }

@@ -3,38 +3,44 @@
 //! **Invariant:** the client answers a recall only after it has ended the leases that it names,
 //! including those whose replies are still on their way.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::shard::RecallRequest;
 use eggs_proto::{LONG_LEASE_MS, ShardId};
 
-use super::boot_time;
-use crate::client::Inner;
-use crate::raw::shard::poll_recall;
+use super::MetadataCache;
+use crate::leases::boot_time;
+use crate::shards::ShardClient;
+use crate::shards::poll_recall;
 
 const LONG_LEASE: Duration = Duration::from_millis(LONG_LEASE_MS);
 /// The pause after a shard has not answered.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-impl Inner {
+impl MetadataCache {
     /// Awaits the recalls of a shard for as long as its leader counts a lease that has just come.
     pub(super) fn await_lease_recalls(&self, shard: ShardId) {
-        let mut state = self.leases.0.lock();
+        let mut state = self.shards.leases.lock();
         if state
             .recallable
             .insert(shard, boot_time() + LONG_LEASE)
             .is_none()
         {
-            let (inner, cluster) = (self.weak_self.clone(), self.cluster.clone());
+            let (shards, cluster) = (Arc::downgrade(&self.shards), self.shards.cluster.clone());
             let owner = state.recall_owner;
-            (self.runtime).spawn(answer_recalls(inner, cluster, shard, owner));
+            (self.runtime).spawn(answer_recalls(shards, cluster, shard, owner));
         }
     }
 }
 
-async fn answer_recalls(inner: Weak<Inner>, cluster: ClusterClient, shard: ShardId, owner: u64) {
+async fn answer_recalls(
+    shards: Weak<ShardClient>,
+    cluster: ClusterClient,
+    shard: ShardId,
+    owner: u64,
+) {
     let mut answered = None;
     loop {
         let request = RecallRequest { owner, answered };
@@ -44,8 +50,10 @@ async fn answer_recalls(inner: Weak<Inner>, cluster: ClusterClient, shard: Shard
             tracing::debug!(%shard, %error, "cannot wait for recalls of leases");
             tokio::time::sleep(RETRY_PAUSE).await;
         }
-        let Some(inner) = inner.upgrade() else { return };
-        let mut state = inner.leases.0.lock();
+        let Some(shards) = shards.upgrade() else {
+            return;
+        };
+        let mut state = shards.leases.lock();
         if let Ok(Some(recall)) = polled {
             state
                 .cache
