@@ -21,7 +21,7 @@ fn resolve_access(
 ) -> Result<(Vec<HostAddress>, Credentials, KnownRegistry), VerbFailure> {
     let mut registry = HostAddress::parse_list(&args.registry)?;
     let addresses = HostAddress::resolve_any(&registry)?;
-    let known = KnownRegistry::for_address(addresses[0]);
+    let known = KnownRegistry::for_addresses(&addresses);
     registry.extend(known.read_addresses().into_iter().map(HostAddress::from));
     Ok((registry, load_credentials(args, &addresses)?, known))
 }

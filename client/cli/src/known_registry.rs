@@ -12,13 +12,18 @@ const ADDRESSES_MAX: usize = 16;
 pub(crate) struct KnownRegistry {
     /// `None` without a home directory.
     path: Option<PathBuf>,
+    /// The addresses on the command line.
+    given: Vec<SocketAddr>,
 }
 
 impl KnownRegistry {
-    /// The remembered addresses for a cluster, by one of its addresses.
-    pub(crate) fn for_address(address: SocketAddr) -> Self {
-        let path = default_secret_path(address).map(|path| path.with_extension("registry"));
-        Self { path }
+    /// The remembered addresses for a cluster, by the first address on the command line.
+    pub(crate) fn for_addresses(given: &[SocketAddr]) -> Self {
+        let secret = given.first().copied().and_then(default_secret_path);
+        Self {
+            path: secret.map(|path| path.with_extension("registry")),
+            given: given.to_vec(),
+        }
     }
 
     /// Reads the addresses. Empty if none are known.
@@ -41,7 +46,9 @@ impl KnownRegistry {
             return;
         };
         let addresses = registry_addresses(map);
-        if addresses.is_empty() || addresses == self.read_addresses() {
+        // Otherwise each temporary cluster of `eggsrun exec` would leave a file.
+        let is_needless = !path.exists() && addresses.iter().all(|it| self.given.contains(it));
+        if addresses.is_empty() || is_needless || addresses == self.read_addresses() {
             return;
         }
         let lines: String = addresses
@@ -82,7 +89,8 @@ mod tests {
     fn saved_addresses_round_trip_and_garbage_is_skipped() {
         let dir = tempfile::tempdir().unwrap();
         let path = Some(dir.path().join("a.registry"));
-        let known = KnownRegistry { path };
+        let given = Vec::new();
+        let mut known = KnownRegistry { path, given };
         assert_eq!(known.read_addresses(), []);
         let node = |role, index, address: &str| NodeInfo {
             node: NodeId::new(role, index),
@@ -98,10 +106,14 @@ mod tests {
             ],
             ..ClusterMap::default()
         };
-        known.write_addresses(&map);
         let expected: Vec<SocketAddr> = ["127.0.0.1:1", "127.0.0.1:2"]
             .map(|a| a.parse().unwrap())
             .into();
+        known.given = expected.clone();
+        known.write_addresses(&map);
+        assert_eq!(known.read_addresses(), [], "the command line has them all");
+        known.given.pop();
+        known.write_addresses(&map);
         assert_eq!(known.read_addresses(), expected);
         assert_eq!(
             std::fs::read_dir(dir.path()).unwrap().count(),

@@ -1,5 +1,6 @@
 //! The command line. Scripts rely on it, so options keep their meaning.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
@@ -11,7 +12,7 @@ use crate::roster::MemberRole;
 #[command(name = "eggsrun", version = eggs_obs::version_text(), args_conflicts_with_subcommands = false)]
 pub struct Cli {
     /// Directory that holds the cluster: data, logs, secrets. Made if it does not exist
-    /// [default: ~/eggsfs].
+    /// [default: the variable EGGS_RUN_DIR, or ~/eggsfs; for `exec`, a temporary directory].
     #[arg(long, global = true)]
     pub dir: Option<PathBuf>,
 
@@ -24,9 +25,9 @@ pub struct Cli {
     pub command: Option<Command>,
 }
 
-/// Options of a start.
-#[derive(Clone, Debug, Args)]
-pub struct StartArgs {
+/// What the cluster consists of, and where it listens.
+#[derive(Clone, Debug, PartialEq, Eq, Args)]
+pub struct ClusterArgs {
     /// Where to mount; by default DIR/mnt.
     #[arg(long)]
     pub mount: Option<PathBuf>,
@@ -45,12 +46,25 @@ pub struct StartArgs {
     /// Flash-class disk directories per failure domain (default 1).
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..=16))]
     pub flash_per_domain: Option<u32>,
-    /// Port of the first registry replica.
-    #[arg(long, default_value_t = 10001, value_parser = clap::value_parser!(u16).range(1..))]
+    /// Port of the first registry replica; 0 chooses a free one.
+    #[arg(long, default_value_t = 10001)]
     pub registry_port: u16,
-    /// Port of the dashboard.
-    #[arg(long, default_value_t = 5000, value_parser = clap::value_parser!(u16).range(1..))]
+    /// Port of the dashboard; 0 chooses a free one.
+    #[arg(long, default_value_t = 5000)]
     pub http_port: u16,
+    /// Restart processes that die (the default).
+    #[arg(long, overrides_with = "no_supervise")]
+    pub supervise: bool,
+    /// Do not restart processes that die.
+    #[arg(long)]
+    pub no_supervise: bool,
+}
+
+/// Options of a start.
+#[derive(Clone, Debug, PartialEq, Eq, Args)]
+pub struct StartArgs {
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
     /// Create an empty registry, after the data directories of all its replicas were lost. Without
     /// this option, an empty replica only copies the state of the surviving ones.
     #[arg(long)]
@@ -62,20 +76,44 @@ pub struct StartArgs {
     /// Return once the cluster is healthy and mounted, and leave it running.
     #[arg(long)]
     pub daemon: bool,
-    /// Restart processes that die (the default).
-    #[arg(long, overrides_with = "no_supervise")]
-    pub supervise: bool,
-    /// Do not restart processes that die.
-    #[arg(long)]
-    pub no_supervise: bool,
     /// Set by --daemon for the process that stays.
     #[arg(long, hide = true)]
     pub detached: bool,
 }
 
-/// What to do with a cluster that exists.
+impl From<ClusterArgs> for StartArgs {
+    fn from(cluster: ClusterArgs) -> Self {
+        Self {
+            cluster,
+            force_new_registry: false,
+            no_wait: false,
+            daemon: false,
+            detached: false,
+        }
+    }
+}
+
+/// Options of `exec`.
+#[derive(Clone, Debug, Args)]
+#[command(
+    mut_arg("registry_port", |port| port.default_value("0")),
+    mut_arg("http_port", |port| port.default_value("0"))
+)]
+pub struct ExecArgs {
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
+    /// The program and its arguments. It finds the cluster in the variables EGGS_REGISTRY,
+    /// EGGS_SECRET_FILE, EGGS_CLUSTER_SECRET_FILE, EGGS_MOUNT, EGGS_DASHBOARD and EGGS_RUN_DIR.
+    #[arg(last = true, required = true)]
+    pub command: Vec<OsString>,
+}
+
+/// What to do instead of a plain start.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Command {
+    /// Start a cluster on free ports, run a command, stop the cluster, and exit with the status of
+    /// the command. Without --dir, the cluster is temporary.
+    Exec(ExecArgs),
     /// Show the processes and the health of the cluster.
     Status {
         /// Print JSON.

@@ -1,16 +1,17 @@
 //! Runs a cluster, from the first check to the end of the last process.
 
 use std::cell::RefCell;
+use std::convert::Infallible;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
 use eggs_proto::{AttributeChange, InodeId};
 use eggs_rpc::next_tick;
-use rustix::process::{getegid, geteuid};
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use rustix::process::{Signal, getegid, geteuid};
 
-use crate::args::StartArgs;
+use crate::args::{ClusterArgs, StartArgs};
 use crate::layout::ClusterLayout;
 use crate::manifest::{self, ClusterShape, RegistryState};
 use crate::plan::{
@@ -20,18 +21,33 @@ use crate::ports::FreePorts;
 use crate::progress::StartProgress;
 use crate::roster::{self, ProcessRoster};
 use crate::running_cluster::RunningCluster;
+use crate::signals::StopSignals;
 use crate::start_watch::{StartStage, StartWatch};
 use crate::supervisor::{ProcessSupervisor, RestartPolicy};
-use crate::{control, files, lock, mounts, orphans, preflight, ready, secrets};
+use crate::{control, exec, files, lock, mounts, orphans, preflight, ready, secrets};
 
 const TICK: Duration = Duration::from_millis(100);
 const TICK_WHILE_SERVING: Duration = Duration::from_millis(250);
 
-/// Starts the cluster, and supervises it until a signal ends it.
-pub async fn run_cluster(layout: &ClusterLayout, args: &StartArgs) -> Result<()> {
+/// For whom a cluster runs, and so for how long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClusterPurpose<'a> {
+    /// For all programs of the user, until a signal arrives.
+    User,
+    /// For this command, until it ends.
+    Command(&'a [OsString]),
+}
+
+/// Starts the cluster, supervises it, and stops it. Returns the exit code.
+pub async fn run_cluster(
+    layout: &ClusterLayout,
+    args: &StartArgs,
+    purpose: ClusterPurpose<'_>,
+    mut signals: StopSignals,
+) -> Result<u8> {
     preflight::create_directories(layout)?;
     let _lock = lock::try_acquire(layout)?;
-    let (shape, registry) = manifest::open_or_create(&layout.manifest_file(), args)?;
+    let (shape, registry) = manifest::open_or_create(&layout.manifest_file(), &args.cluster)?;
     let progress = if args.detached {
         StartProgress::Detached(layout.progress_file())
     } else {
@@ -40,37 +56,35 @@ pub async fn run_cluster(layout: &ClusterLayout, args: &StartArgs) -> Result<()>
     progress.show_line("stopping processes left over from an earlier start");
     orphans::stop_all(layout).await?;
     control::clean_up(layout)?;
-    let mut signals = StopSignals::new()?;
-    let (mut supervisor, current) = prepare_cluster(layout, args, shape, registry)?;
+    let (mut supervisor, current) = prepare_cluster(layout, args, purpose, shape, registry)?;
     let has_run = matches!(registry, RegistryState::Bootstrapped) && !args.force_new_registry;
     let outcome = if has_run && args.no_wait {
         supervisor.release_mount();
-        supervisor.tick().map(|()| RegistryServes::Yes)
+        supervisor.tick().map(|()| StartOutcome::Serving)
     } else {
         tokio::select! {
             outcome = bring_up(layout, shape, &mut supervisor, &current, &progress) => outcome,
-            () = signals.next() => Ok(RegistryServes::No),
+            signal = signals.next() => Ok(StartOutcome::Interrupted(signal)),
         }
     };
-    let outcome = outcome.map_err(|error| match has_run {
+    let outcome = outcome.map_err(|error| match has_run && purpose == ClusterPurpose::User {
         true => anyhow!("{error:#}. With --no-wait the other processes keep running, for recovery"),
         false => error,
     });
     progress.finish();
     let result = match outcome {
-        Ok(RegistryServes::Yes) => {
+        Ok(StartOutcome::Serving) => {
             if matches!(registry, RegistryState::New)
                 && let Err(error) = give_root_to_user(layout, &current).await
             {
                 eprintln!("eggsrun: {error:#}; make a directory with `eggscli mkdir /NAME`");
             }
-            manifest::mark_bootstrapped(&layout.manifest_file())?;
-            supervisor.amend_specs(ProcessSpec::note_bootstrapped);
-            print_banner(layout, &current);
-            files::write_durably(&layout.run_dir().join("ready"), b"", 0o644)?;
-            supervise_cluster(layout, &mut supervisor, current, &mut signals).await
+            serve_purpose(layout, &mut supervisor, current, purpose, &mut signals).await
         }
-        Ok(RegistryServes::No) => Ok(()),
+        Ok(StartOutcome::Interrupted(signal)) => Ok(match purpose {
+            ClusterPurpose::User => 0,
+            ClusterPurpose::Command(_) => exec::code_of_signal(signal.as_raw()),
+        }),
         Err(error) => Err(error),
     };
     supervisor.stop_all(|line| progress.show_line(line)).await;
@@ -80,19 +94,51 @@ pub async fn run_cluster(layout: &ClusterLayout, args: &StartArgs) -> Result<()>
     result
 }
 
-enum RegistryServes {
-    Yes,
-    No,
+enum StartOutcome {
+    Serving,
+    Interrupted(Signal),
+}
+
+/// Supervises a cluster that has started, until it is no longer needed. Returns the exit code.
+async fn serve_purpose(
+    layout: &ClusterLayout,
+    supervisor: &mut ProcessSupervisor,
+    current: RunningCluster,
+    purpose: ClusterPurpose<'_>,
+    signals: &mut StopSignals,
+) -> Result<u8> {
+    manifest::mark_bootstrapped(&layout.manifest_file())?;
+    supervisor.amend_specs(ProcessSpec::note_bootstrapped);
+    if purpose == ClusterPurpose::User {
+        print_banner(layout, &current);
+    }
+    files::write_durably(&layout.run_dir().join("ready"), b"", 0o644)?;
+    let end = async {
+        match purpose {
+            ClusterPurpose::User => {
+                signals.next().await;
+                Ok(0)
+            }
+            ClusterPurpose::Command(words) => {
+                exec::run_command(layout, &current, words, signals).await
+            }
+        }
+    };
+    tokio::select! {
+        code = end => code,
+        Err(error) = supervise_cluster(layout, supervisor, current.clone()) => Err(error),
+    }
 }
 
 fn prepare_cluster(
     layout: &ClusterLayout,
     args: &StartArgs,
+    purpose: ClusterPurpose<'_>,
     shape: ClusterShape,
     registry: RegistryState,
 ) -> Result<(ProcessSupervisor, RunningCluster)> {
-    let addresses = choose_addresses(args, shape)?;
-    let mount = mount(layout, args)?;
+    let addresses = choose_addresses(&args.cluster, shape)?;
+    let mount = mount(layout, &args.cluster)?;
     let disks = shape.failure_domains * (shape.hdd_per_domain + shape.flash_per_domain);
     let inputs = PlanInputs {
         layout,
@@ -104,6 +150,10 @@ fn prepare_cluster(
         },
         addresses: &addresses,
         mount: mount.clone(),
+        spool_dir: match purpose {
+            ClusterPurpose::User => None,
+            ClusterPurpose::Command(_) => Some(exec::spool_dir(layout)),
+        },
         disk_capacity_bytes: preflight::disk_capacity(layout, disks)?,
     };
     let mut specs = plan_processes(&inputs);
@@ -130,11 +180,14 @@ fn prepare_cluster(
         registry: addresses.registry.clone(),
         http: addresses.http.clone(),
         mount,
-        published_secret: secrets::link_default(layout, addresses.registry[0])?,
+        published_secret: match purpose {
+            ClusterPurpose::User => secrets::link_default(layout, addresses.registry[0])?,
+            ClusterPurpose::Command(_) => None,
+        },
     };
     secrets::ensure_credentials(layout, &current.names)?;
     current.write(layout)?;
-    let supervision = if args.no_supervise {
+    let supervision = if args.cluster.no_supervise {
         RestartPolicy::LeaveDead
     } else {
         RestartPolicy::Restart
@@ -145,13 +198,13 @@ fn prepare_cluster(
     ))
 }
 
-fn choose_addresses(args: &StartArgs, shape: ClusterShape) -> Result<ClusterAddresses> {
+fn choose_addresses(args: &ClusterArgs, shape: ClusterShape) -> Result<ClusterAddresses> {
     let mut ports = FreePorts::new()?;
     let mut registry = vec![ports.claim_exact(args.registry_port, "--registry-port")?];
     let mut http = vec![ports.claim_exact(args.http_port, "--http-port")?];
     for n in 1..shape.meta_replicas as u16 {
-        registry.push(ports.claim_preferred(args.registry_port.saturating_add(n))?);
-        http.push(ports.claim_preferred(args.http_port.saturating_add(n))?);
+        registry.push(ports.claim_after(args.registry_port, n)?);
+        http.push(ports.claim_after(args.http_port, n)?);
     }
     let mut some = |count| {
         (0..count)
@@ -167,7 +220,7 @@ fn choose_addresses(args: &StartArgs, shape: ClusterShape) -> Result<ClusterAddr
     })
 }
 
-fn mount(layout: &ClusterLayout, args: &StartArgs) -> Result<Option<PathBuf>> {
+fn mount(layout: &ClusterLayout, args: &ClusterArgs) -> Result<Option<PathBuf>> {
     if args.no_mount {
         return Ok(None);
     }
@@ -181,7 +234,7 @@ async fn bring_up(
     supervisor: &mut ProcessSupervisor,
     current: &RunningCluster,
     progress: &StartProgress,
-) -> Result<RegistryServes> {
+) -> Result<StartOutcome> {
     let watch = RefCell::new(StartWatch::new(Instant::now()));
     let mut tick = tokio::time::interval(TICK);
     let serving = ready::wait_for_cluster(layout, current.registry.clone(), shape, |stage| {
@@ -212,7 +265,7 @@ async fn bring_up(
             }
         }
         if cluster_serves && is_mount_ready(layout, current) {
-            return Ok(RegistryServes::Yes);
+            return Ok(StartOutcome::Serving);
         }
     }
 }
@@ -256,11 +309,7 @@ fn print_banner(layout: &ClusterLayout, current: &RunningCluster) {
     );
     println!();
     println!("Try, in another shell:");
-    let program = std::env::current_exe().unwrap_or_default();
-    if let Some(programs) = program
-        .parent()
-        .filter(|it| !preflight::search_path().contains(&it.to_path_buf()))
-    {
+    if let Some(programs) = preflight::programs_outside_path() {
         println!("  export PATH=\"{}:$PATH\"", programs.display());
     }
     if let Some(mount) = &current.mount {
@@ -282,20 +331,15 @@ async fn supervise_cluster(
     layout: &ClusterLayout,
     supervisor: &mut ProcessSupervisor,
     mut current: RunningCluster,
-    signals: &mut StopSignals,
-) -> Result<()> {
+) -> Result<Infallible> {
     eggs_rpc::start_ticks().context("create a timer")?;
     loop {
-        tokio::select! {
-            () = signals.next() => return Ok(()),
-            () = next_tick(TICK_WHILE_SERVING) => {
-                if layout.roster_changed().exists() {
-                    files::remove_if_exists(&layout.roster_changed())?;
-                    apply_roster(layout, supervisor, &mut current)?;
-                }
-                supervisor.tick()?;
-            }
+        next_tick(TICK_WHILE_SERVING).await;
+        if layout.roster_changed().exists() {
+            files::remove_if_exists(&layout.roster_changed())?;
+            apply_roster(layout, supervisor, &mut current)?;
         }
+        supervisor.tick()?;
     }
 }
 
@@ -328,30 +372,4 @@ fn apply_roster(
     current.names = supervisor.names();
     current.names.retain(|name| !roster.left.contains(name));
     current.write(layout)
-}
-
-/// The signals that end a cluster.
-struct StopSignals {
-    interrupt: Signal,
-    terminate: Signal,
-    hangup: Signal,
-}
-
-impl StopSignals {
-    fn new() -> Result<Self> {
-        let listen = |kind| signal(kind).context("listen for signals");
-        Ok(Self {
-            interrupt: listen(SignalKind::interrupt())?,
-            terminate: listen(SignalKind::terminate())?,
-            hangup: listen(SignalKind::hangup())?,
-        })
-    }
-
-    async fn next(&mut self) {
-        tokio::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
-            _ = self.hangup.recv() => {}
-        }
-    }
 }

@@ -2,6 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, Result};
+
+/// Names the directory of the cluster to the processes that `eggsrun` starts.
+pub const RUN_DIR_VARIABLE: &str = "EGGS_RUN_DIR";
+
 #[derive(Clone, Debug)]
 pub struct ClusterLayout {
     dir: PathBuf,
@@ -11,6 +16,12 @@ impl ClusterLayout {
     /// The cluster in `dir`, which must be absolute.
     pub fn new(dir: PathBuf) -> Self {
         Self { dir }
+    }
+
+    /// The cluster in `dir`, which may be relative to the working directory.
+    pub fn resolve(dir: &Path) -> Result<Self> {
+        let absolute = std::path::absolute(dir).map(Self::new);
+        absolute.with_context(|| format!("resolve {}", dir.display()))
     }
 
     pub fn dir(&self) -> &Path {

@@ -8,7 +8,7 @@ use std::path::Path;
 use anyhow::{Result, bail};
 use serde::{Deserialize, Serialize};
 
-use crate::args::StartArgs;
+use crate::args::ClusterArgs;
 use crate::files;
 
 /// Version of the whole directory. Other versions are refused.
@@ -52,7 +52,7 @@ struct ClusterManifest {
 
 impl ClusterShape {
     /// The shape in the options. `base` fills the gaps.
-    fn from_args(args: &StartArgs, base: Self) -> Self {
+    fn from_args(args: &ClusterArgs, base: Self) -> Self {
         let replicas = args
             .meta_replicas
             .as_deref()
@@ -67,7 +67,7 @@ impl ClusterShape {
 }
 
 /// Reads the manifest, or writes one into a new directory.
-pub fn open_or_create(path: &Path, args: &StartArgs) -> Result<(ClusterShape, RegistryState)> {
+pub fn open_or_create(path: &Path, args: &ClusterArgs) -> Result<(ClusterShape, RegistryState)> {
     let Some(manifest) = read_whole(path)? else {
         let shape = ClusterShape::from_args(args, ClusterShape::default());
         if shape.hdd_per_domain + shape.flash_per_domain == 0 {

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use anyhow::{Context, Result, bail};
 use eggs_obs::mount_table::MountTable;
 use rustix::mount::{UnmountFlags, unmount};
 
@@ -19,6 +20,22 @@ pub fn detach(path: &Path) {
     {
         let path = path.display();
         eprintln!("eggsrun: cannot unmount {path}: {error}: try 'fusermount3 -u -z {path}'");
+    }
+}
+
+/// Unmounts all mounts in this canonical directory. Fails if one stays.
+pub fn detach_all_in(dir: &Path) -> Result<()> {
+    let list_points = || {
+        let table = MountTable::read_own().context("list the mounts")?;
+        let points = table.0.into_iter().map(|row| row.point);
+        anyhow::Ok(points.filter(|it| it.starts_with(dir)).collect::<Vec<_>>())
+    };
+    for point in list_points()?.iter().rev() {
+        detach(point);
+    }
+    match list_points()?.first() {
+        Some(point) => bail!("{} is still mounted", point.display()),
+        None => Ok(()),
     }
 }
 

@@ -89,6 +89,8 @@ pub struct PlanInputs<'a> {
     pub addresses: &'a ClusterAddresses,
     /// `None` with `--no-mount`.
     pub mount: Option<PathBuf>,
+    /// The spool directory of the mount. `None` means its default.
+    pub spool_dir: Option<PathBuf>,
     /// Capacity of one disk directory in bytes.
     pub disk_capacity_bytes: u64,
 }
@@ -285,12 +287,15 @@ fn gc_spec(inputs: &PlanInputs<'_>) -> ProcessSpec {
 }
 
 fn fuse_spec(inputs: &PlanInputs<'_>, mount: String) -> ProcessSpec {
-    let args = vec![
+    let mut args = vec![
         format!("--registry={}", address_list(&inputs.addresses.registry)),
         format!("--secret-file={}", inputs.layout.client_secret().display()),
         format!("--mount={mount}"),
         format!("--ready-file={}", inputs.layout.mounted_marker().display()),
     ];
+    if let Some(dir) = &inputs.spool_dir {
+        args.push(format!("--spool-dir={}", dir.display()));
+    }
     ProcessSpec {
         name: "fuse0".into(),
         program: ServerProgram::Fuse,
@@ -305,7 +310,7 @@ fn secret_option(layout: &ClusterLayout, name: &str) -> String {
     )
 }
 
-fn address_list(addresses: &[SocketAddr]) -> String {
+pub fn address_list(addresses: &[SocketAddr]) -> String {
     addresses
         .iter()
         .map(SocketAddr::to_string)
@@ -355,6 +360,7 @@ mod tests {
             generation,
             addresses: &addresses,
             mount,
+            spool_dir: None,
             disk_capacity_bytes: 1 << 30,
         };
         plan_processes(&inputs)

@@ -45,8 +45,11 @@ impl FreePorts {
         })
     }
 
-    /// Returns this port, or an error that names `option`.
+    /// Returns this port, or an error that names `option`. Port 0 asks for any free port.
     pub fn claim_exact(&mut self, port: u16, option: &str) -> Result<SocketAddr> {
+        if port == 0 {
+            return self.claim_any();
+        }
         if !is_free(port) || self.given.contains(&port) {
             bail!(
                 "port {port} on 127.0.0.1 is in use by another program: stop it, or give another {option}"
@@ -56,12 +59,15 @@ impl FreePorts {
         Ok(loopback(port))
     }
 
-    /// Returns this port if it is free, otherwise another one.
-    pub fn claim_preferred(&mut self, port: u16) -> Result<SocketAddr> {
-        match self.claim_exact(port, "") {
-            Ok(address) => Ok(address),
-            Err(_) => self.claim_any(),
+    /// Returns the port that is `steps` after `first` if it is free, otherwise another one. If
+    /// `first` is 0, any free port will do.
+    pub fn claim_after(&mut self, first: u16, steps: u16) -> Result<SocketAddr> {
+        if first != 0
+            && let Ok(address) = self.claim_exact(first.saturating_add(steps), "")
+        {
+            return Ok(address);
         }
+        self.claim_any()
     }
 
     pub fn claim_any(&mut self) -> Result<SocketAddr> {
@@ -95,7 +101,8 @@ mod tests {
         let first = ports.claim_any().unwrap();
         assert!(ports.claim_exact(first.port(), "--http-port").is_err());
         assert_ne!(ports.claim_any().unwrap(), first);
-        assert_ne!(ports.claim_preferred(first.port()).unwrap(), first);
+        assert!(ports.claim_exact(0, "--http-port").unwrap().port() >= FIRST);
+        assert_ne!(ports.claim_after(first.port() - 1, 1).unwrap(), first);
     }
 
     #[test]

@@ -30,6 +30,12 @@ pub fn search_path() -> Vec<PathBuf> {
     std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect()
 }
 
+/// The directory of our programs, unless `PATH` has it.
+pub fn programs_outside_path() -> Option<PathBuf> {
+    let programs = std::env::current_exe().ok()?.parent()?.to_owned();
+    (!search_path().contains(&programs)).then_some(programs)
+}
+
 /// Checks whether mounting can work, and makes the mount point.
 pub fn prepare_mount_point(path: &Path) -> Result<PathBuf> {
     fs::OpenOptions::new()

@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 use rustix::process::Pid;
 
 use crate::backoff::RestartBackoff;
-use crate::layout::ClusterLayout;
+use crate::layout::{ClusterLayout, RUN_DIR_VARIABLE};
 use crate::plan::{ProcessSpec, ServerProgram};
 use crate::{files, process};
 
@@ -181,7 +181,7 @@ impl ProcessSupervisor {
         let binary = self.binaries.join(slot.spec.program.binary());
         let child = Command::new(&binary)
             .args(&slot.spec.args)
-            .env("EGGS_RUN_DIR", self.layout.dir()) // for the commands in health findings
+            .env(RUN_DIR_VARIABLE, self.layout.dir()) // for the commands in health findings
             .stdin(Stdio::null())
             .stdout(log.try_clone().context("share a log file")?)
             .stderr(log)

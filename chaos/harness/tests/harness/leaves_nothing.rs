@@ -52,13 +52,13 @@ fn killed(owner: &mut Command, runs: impl Fn(&Path) -> bool) -> Result<()> {
     Ok(())
 }
 
-fn is_mounted_below(dir: &Path) -> bool {
+pub fn is_mounted_below(dir: &Path) -> bool {
     let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
     mounts.contains(&*dir.to_string_lossy())
 }
 
 /// Processes whose command lines name this directory.
-fn users(dir: &Path) -> usize {
+pub fn users(dir: &Path) -> usize {
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     processes
         .filter_map(|process| fs::read(process.path().join("cmdline")).ok())

@@ -1,15 +1,19 @@
 //! `eggsrun` as scripts use it.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
-
-use std::process::Stdio;
+use std::os::unix::process::CommandExt as _;
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use eggs_harness::{ClusterOptions, TestCluster, until};
+use eggs_harness::{ClusterOptions, ProgramOutput, TestCluster, program_dir, until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::leaves_nothing::{is_mounted_below, users};
 
 const BOUND: Duration = Duration::from_secs(120);
 
@@ -187,4 +191,143 @@ fn failed_start_explains_the_cause_in_one_sentence() -> Result<()> {
     );
     fs::write(&label, text)?;
     cluster.start_again()
+}
+
+/// The home directory and the temporary directory of a user who runs `eggsrun exec`.
+struct ExecHome(TempDir);
+
+impl ExecHome {
+    fn new() -> Result<Self> {
+        Ok(Self(tempfile::tempdir()?))
+    }
+
+    /// `eggsrun exec` with a small cluster. It runs outside the foreground of a terminal, so that
+    /// it passes SIGINT on.
+    fn exec(&self, options: &[&str], words: &[&str]) -> Result<Command> {
+        let mut command = Command::new(program_dir()?.join("eggsrun"));
+        command.arg("exec").args(SMALL.args).args(options);
+        command.arg("--").args(words).process_group(0);
+        for variable in ["HOME", "XDG_CONFIG_HOME", "TMPDIR"] {
+            command.env(variable, self.0.path());
+        }
+        Ok(command)
+    }
+
+    fn run_shell(&self, options: &[&str], line: &str) -> Result<ProgramOutput> {
+        Ok(self.exec(options, &["sh", "-ec", line])?.output()?.into())
+    }
+
+    /// Returns when the shell has run the line, and waits for input that never comes.
+    fn start_shell(&self, line: &str) -> Result<Child> {
+        let script = format!("{line}; echo waiting; read -r _");
+        let mut command = self.exec(&[], &["sh", "-c", &script])?;
+        let mut child = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()?;
+        let mut said = String::new();
+        BufReader::new(child.stdout.take().context("a pipe")?).read_line(&mut said)?;
+        assert_eq!(said, "waiting\n");
+        Ok(child)
+    }
+
+    fn check_nothing_is_left(&self) -> Result<()> {
+        let home = self.0.path();
+        assert!(!is_mounted_below(home), "a mount is left");
+        assert_eq!(users(home), 0, "processes are left");
+        let files = fs::read_dir(home)?.collect::<Vec<_>>();
+        assert!(files.is_empty(), "{files:?}");
+        Ok(())
+    }
+}
+
+/// Sends a signal, and returns the exit code.
+fn end_by_signal(mut child: Child, signal: Signal) -> Result<Option<i32>> {
+    let _stays_open = child.stdin.take();
+    kill_process(Pid::from_child(&child), signal)?;
+    Ok(child.wait()?.code())
+}
+
+#[test]
+fn exec_describes_the_cluster_and_exits_as_the_command() -> Result<()> {
+    let home = ExecHome::new()?;
+    let script = include_str!("run_commands/use_cluster.sh");
+    let ended = home.run_shell(&[], script)?;
+    let result = (ended.status.code(), ended.stdout.as_str());
+    assert_eq!(result, (Some(7), "content\n"), "{}", ended.stderr);
+    home.check_nothing_is_left()
+}
+
+#[test]
+fn exec_passes_signals_on_and_cleans_up() -> Result<()> {
+    let home = ExecHome::new()?;
+    // All three clusters run at once, so they need different ports.
+    let plain = home.start_shell("true")?;
+    let tidy = home.start_shell("trap 'eggscli mkdir /last && exit 3' INT")?;
+    let deaf = home.start_shell("trap '' HUP")?;
+    assert_eq!(end_by_signal(plain, Signal::TERM)?, Some(128 + 15));
+    assert_eq!(end_by_signal(tidy, Signal::INT)?, Some(3));
+    assert_eq!(end_by_signal(deaf, Signal::HUP)?, Some(128 + 9));
+    home.check_nothing_is_left()
+}
+
+#[test]
+fn exec_cleans_up_after_a_start_that_fails_or_is_interrupted() -> Result<()> {
+    let home = ExecHome::new()?;
+    let taken = TcpListener::bind("127.0.0.1:0")?;
+    let option = format!("--http-port={}", taken.local_addr()?.port());
+    let refused = home.run_shell(&[&option], "true")?;
+    assert_eq!(refused.status.code(), Some(125), "{refused:?}");
+    home.check_nothing_is_left()?;
+
+    let starting = home.exec(&[], &["sleep", "120"])?.spawn()?;
+    until("the first server runs", BOUND, || users(home.0.path()) > 0)?;
+    assert_eq!(end_by_signal(starting, Signal::TERM)?, Some(128 + 15));
+    home.check_nothing_is_left()?;
+
+    let missing = home.exec(&["--no-mount"], &["no-such-program"])?.output()?;
+    assert_eq!(missing.status.code(), Some(127), "{missing:?}");
+    home.check_nothing_is_left()
+}
+
+#[test]
+fn exec_keeps_a_given_directory() -> Result<()> {
+    let (home, kept) = (ExecHome::new()?, tempfile::tempdir()?);
+    let dir = format!("--dir={}", kept.path().display());
+    let options = [&dir, "--no-mount"];
+    home.run_shell(&options, "eggscli write /file content")?
+        .ok()?;
+    assert_eq!(
+        home.run_shell(&options, "eggscli cat /file")?.ok()?,
+        "content"
+    );
+    assert_eq!(users(kept.path()), 0, "processes are left");
+    home.check_nothing_is_left()
+}
+
+#[test]
+fn exec_spares_the_files_of_a_mount_in_its_directory() -> Result<()> {
+    if !rustix::process::geteuid().is_root() {
+        eprintln!("skipped: a bind mount needs root");
+        return Ok(());
+    }
+    let (home, other) = (ExecHome::new()?, tempfile::tempdir()?);
+    fs::write(other.path().join("file"), "content")?;
+    let line = format!(
+        "mount --mkdir --bind {} $EGGS_RUN_DIR/bound",
+        other.path().display()
+    );
+    home.run_shell(&["--no-mount"], &line)?.ok()?;
+    assert!(other.path().join("file").exists());
+    home.check_nothing_is_left()
+}
+
+#[test]
+fn exec_refuses_options_before_its_name() -> Result<()> {
+    let mut eggsrun = Command::new(program_dir()?.join("eggsrun"));
+    let refused = eggsrun
+        .args(["--no-mount", "exec", "--", "true"])
+        .output()?;
+    assert_eq!(refused.status.code(), Some(2), "{refused:?}");
+    Ok(())
 }
