@@ -67,6 +67,17 @@ def an_open_file_is_renamed_or_linked_and_written_on():
 
 
 @check
+def a_new_file_stays_hidden_while_another_host_moves_its_directory():
+    os.mkdir('d')
+    writer = create('d/f', b'first half, ')
+    cli('mv', inside('d'), inside('e'))
+    same(get(there('e/f')), None)
+    os.write(writer, b'second half')
+    os.close(writer)
+    both('e/f', b'first half, second half')
+
+
+@check
 def a_directory_in_which_another_host_writes_is_not_empty():
     os.mkdir('d')
     writer = create('d/f', b'whole')

@@ -1,10 +1,10 @@
-//! A quota through the command line and the mount, as a part of the tour.
+//! Quotas through the command line and the mount.
 
 use std::time::Duration;
 use std::{fs, io};
 
 use anyhow::{Context, Result, ensure};
-use eggs_harness::{TestCluster, until};
+use eggs_harness::{ClusterOptions, TestCluster, until};
 use serde_json::Value;
 
 const LIMIT: usize = 1 << 20;
@@ -14,18 +14,14 @@ const EDQUOT: Option<i32> = Some(122);
 /// Far above what it takes on a loaded machine.
 const BOUND: Duration = Duration::from_secs(60);
 
-/// Fills a directory with a quota, sees that nothing more fits, and makes room.
-pub fn a_full_directory(cluster: &TestCluster) -> Result<()> {
+#[test]
+fn full_quota_refuses_new_content_until_files_are_deleted() -> Result<()> {
+    let cluster = TestCluster::start(ClusterOptions::default())?;
     let dir = cluster.mount().join("quota");
     let outside = cluster.mount().join("outside");
     fs::create_dir_all(dir.join("a/b/c"))?;
     fs::write(&outside, vec![1; FILE_BYTES])?;
-    let secret = cluster.dir().join("secret/cluster").display().to_string();
-    let admin = ["--cluster-secret-file", &secret];
-    changed_quota_applies_at_once(cluster)?;
-    cluster
-        .cli(&[&["quota", "set", "/quota", "--bytes", "1M"][..], &admin].concat())?
-        .ok()?;
+    cluster.operate("quota set /quota --bytes 1M")?;
     let file = |number: usize| dir.join("a/b/c").join(number.to_string());
     let write = |number| fs::write(file(number), vec![1; FILE_BYTES]);
     let (mut files, mut refused) = (0, None);
@@ -54,13 +50,12 @@ pub fn a_full_directory(cluster: &TestCluster) -> Result<()> {
         fs::remove_file(file(number))?;
     }
     until("there is room again", BOUND, || write(0).is_ok())?;
-    cluster
-        .cli(&[&["quota", "clear", "/quota"][..], &admin].concat())?
-        .ok()?;
     Ok(())
 }
 
-fn changed_quota_applies_at_once(cluster: &TestCluster) -> Result<()> {
+#[test]
+fn changed_quota_applies_at_once() -> Result<()> {
+    let cluster = TestCluster::start(ClusterOptions::default())?;
     cluster.operate("mkdir /limited")?;
     // Each round would give a server that relies on its heartbeats a chance to be late.
     for round in 0..3 {

@@ -114,3 +114,13 @@ fn copies_follow_their_options_and_name_what_they_cannot_keep() -> Result<()> {
         .iter()
         .try_for_each(|script| run_bash(&cluster, script).map(drop))
 }
+
+#[test]
+fn repeated_copies_bring_only_changes() -> Result<()> {
+    run_bash(&start_cluster()?, include_str!("tree_copies/repeated.sh")).map(drop)
+}
+
+#[test]
+fn copies_give_no_rights_that_the_source_lacks() -> Result<()> {
+    run_bash(&start_cluster()?, include_str!("tree_copies/rights.sh")).map(drop)
+}
