@@ -32,10 +32,15 @@ if [ -z "${WORK:-}" ]; then
 	WORK=$(mktemp -d /tmp/kmod-test.XXXXXX)
 	[ -n "${KEEP:-}" ] || trap 'rm -rf "$WORK"' EXIT
 	trap 'kill -KILL $inner; wait $inner; exit 130' INT TERM
-	export WORK UML PROGRAMS EGGS_SPOOL_DIR=$WORK
+	export WORK UML PROGRAMS
 	unshare --net --mount --pid --fork --kill-child --mount-proc "$0" &
 	inner=$!
 	wait $inner
+	exit
+elif [ $$ = 1 ]; then
+	ip link set lo up
+	# The scripts of the guest know this port.
+	"$PROGRAMS/eggsrun" exec --dir "$WORK/cluster" --registry-port 10001 -- "$0"
 	exit
 fi
 
@@ -43,7 +48,7 @@ passed=0
 failed=0
 number=0
 at=/mnt/eggs
-mount=$WORK/cluster/mnt
+mount=$EGGS_MOUNT
 mounter=$here/tests/mount.sh
 # The helper of a mount holds the module until it has ended.
 unload="timeout 60 sh -c 'until rmmod eggsfs 2>/dev/null; do sleep 0.1; done'"
@@ -97,7 +102,7 @@ guest_mount() {
 }
 
 run() {
-	"$PROGRAMS/eggsrun" --dir "$WORK/cluster" "$@"
+	"$PROGRAMS/eggsrun" "$@"
 }
 
 same_output() {
@@ -106,11 +111,11 @@ same_output() {
 }
 
 cli() {
-	"$PROGRAMS/eggscli" --secret-file "$WORK/cluster/secret/client" "$@"
+	"$PROGRAMS/eggscli" "$@"
 }
 
 identity() {
-	EGGS_CLUSTER_SECRET_FILE=$WORK/cluster/secret/cluster "$PROGRAMS/eggscli" access identity "$@"
+	cli access identity "$@"
 }
 
 # same_calls SCRIPT: runs a script of system calls through both clients, each in a folder of its own.
@@ -133,12 +138,10 @@ seen_by_both() {
 [ -n "${MODULE:-}" ] || make -C "$here" module KDIR="$UML" KARGS="$kargs" BUILD="$WORK/build" >"$WORK/build.log" 2>&1 ||
 	give_up "build the module" "$WORK/build.log"
 mkdir "$WORK/commands" "$WORK/results" "$WORK/tmp"
-ip link set lo up
 ip tuntap add dev tap0 mode tap
 ip addr add 10.111.0.1/30 dev tap0
 ip link set tap0 up
 echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet
-run --registry-port 10001 --http-port 5000 --daemon >"$WORK/cluster.log" 2>&1 || give_up "start a cluster" "$WORK/cluster.log"
 
 settings="root=/dev/root ro init=$here/tests/guest.sh panic=-1 log_buf_len=8M WORK=$WORK UML=$UML PROGRAMS=$PROGRAMS"
 settings+=" random.trust_bootloader=on random.trust_cpu=on" # or handshakes wait for entropy

@@ -5,14 +5,17 @@ Each tool creates files, appends to them or updates them, and reads them back, u
 `edit on`. Fails if anything that worked according to the table does not work any more.
 """
 import argparse
+import contextlib
 import shutil
 import sys
 import tempfile
 from pathlib import Path
 
-import cluster
+sys.path.append(str(Path(__file__).resolve().parents[2] / 'scripts'))
+
 import packages
 import table
+from local_cluster import LocalCluster
 from trial import Trial
 from tools import TOOLS
 
@@ -38,10 +41,23 @@ def arguments():
     return parser.parse_args()
 
 
+@contextlib.contextmanager
+def make_folders(options):
+    """A folder on the mount for each policy."""
+    if options.mount:
+        yield [options.mount / policy for policy in table.POLICIES]
+        return
+    with LocalCluster(options.programs) as cluster:
+        for policy in table.POLICIES:
+            cluster.cli('mkdir', f'/{policy}')
+            cluster.cli('policy', 'set', f'/{policy}', 'edit', policy)
+        yield [cluster.mount / policy for policy in table.POLICIES]
+
+
 def main():
     options = arguments()
     python = options.python or packages.install()
-    with cluster.folders(options) as folders, tempfile.TemporaryDirectory(prefix='eggs-applications-') as local:
+    with make_folders(options) as folders, tempfile.TemporaryDirectory(prefix='eggs-applications-') as local:
         rows = {}
         for name in options.tools:
             if TOOLS[name].needs_micromamba and not shutil.which('micromamba'):

@@ -15,10 +15,10 @@ def fetch(url):
         return reply.read().decode()
 
 
-def count_requests(port, kind):
-    """Prints how many requests of a kind the servers of the cluster with this dashboard got."""
+def count_requests(dashboard, kind):
+    """Prints how many requests of a kind the servers of the cluster with this URL of a dashboard got."""
     total = 0
-    for target in json.loads(fetch(f'http://127.0.0.1:{port}/api/v1/targets')):
+    for target in json.loads(fetch(f'{dashboard}/api/v1/targets')):
         if target['labels']['program'] not in ('eggsblocks', 'eggsshard'):
             continue
         try:

@@ -4,8 +4,6 @@
 # and 14 hosts. Their collectors are stopped, so all requests and all layouts are the module's.
 
 tool="python3 $here/tests/forms.py"
-other_registry=127.0.0.1:10101
-other_dashboard=5100
 
 other_run() {
 	"$PROGRAMS/eggsrun" --dir "$other" "$@"
@@ -22,10 +20,14 @@ mount_other() { # [SECRET]
 REGISTRY=$other_registry $mounter /mnt/other secret_file=${1:-$other/secret/client}"
 }
 
+# The command of `exec` reports the addresses, and waits until stop_other ends it.
 start_other() { # NAME OPTION...
 	other=$WORK/$1
-	other_run --registry-port "${other_registry#*:}" --http-port $other_dashboard \
-		--meta-replicas 1 --daemon "${@:2}" && other_run kill gc0 && mount_other
+	# shellcheck disable=SC2016 # the variables of the new cluster
+	read -r other_registry other_dashboard < <(other_run exec --meta-replicas 1 "${@:2}" -- \
+		sh -c 'echo "$EGGS_REGISTRY $EGGS_DASHBOARD"; exec sleep infinity' 2>"$other.log") ||
+		{ cat "$other.log" && return 1; }
+	other_run kill gc0 && mount_other
 }
 
 stop_other() {
@@ -35,8 +37,8 @@ stop_other() {
 # count_requests KIND COMMAND...: runs the command, and sets $requests to those that it has caused.
 count_requests() {
 	local before
-	before=$($tool count_requests $other_dashboard "$1") && "${@:2}" || return
-	requests=$(($($tool count_requests $other_dashboard "$1") - before))
+	before=$($tool count_requests "$other_dashboard" "$1") && "${@:2}" || return
+	requests=$(($($tool count_requests "$other_dashboard" "$1") - before))
 	echo "$requests requests of the kind $1"
 }
 

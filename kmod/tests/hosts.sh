@@ -54,7 +54,7 @@ check "the policy can forbid appends" refuses_appends
 
 refuses_rewrites() {
 	mkdir "$mount/hosts/vault" && echo kept >"$mount/hosts/vault/f" || return
-	EGGS_CLUSTER_SECRET_FILE=$WORK/cluster/secret/cluster "$PROGRAMS/eggscli" retention lock /hosts/vault --keep 1h --yes || return
+	cli retention lock /hosts/vault --keep 1h --yes || return
 	guest 'cd hosts/vault && timeout 60 sh -c "while (: >>f); do sleep 0.2; done" 2>&1 | grep "not permitted" &&
 	(echo more >f) 2>&1 | grep "not permitted" && grep -qx kept f && echo new >g &&
 	{ echo one; sync h; echo two; } 2>&1 >h | grep "not permitted" && test "$(cat h)" = one'

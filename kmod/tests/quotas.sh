@@ -4,7 +4,7 @@
 
 set_quota() { # NAME LIMITS...
 	mkdir -p "$mount/quotas/$1/below" &&
-		EGGS_CLUSTER_SECRET_FILE=$WORK/cluster/secret/cluster "$PROGRAMS/eggscli" quota set "/quotas/$1" "${@:2}"
+		cli quota set "/quotas/$1" "${@:2}"
 }
 cases=(write_refuses_the_first_byte_too_many open_files_count a_full_quota_allows_a_replacement
 	accepted_bytes_are_stored_after_another_host_has_filled_the_quota)

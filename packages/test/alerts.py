@@ -19,7 +19,7 @@ import urllib.parse
 import urllib.request
 
 from alerts_cases import CASES, SHORT_CASES
-from alerts_cluster import HTTP_PORT, MOUNT_HTTP_PORT, SERVERS, Cluster, mount_tmpfs, run, wait_for
+from alerts_cluster import HTTP_PORT, MOUNT_HTTP_PORT, SERVERS, FaultyCluster, mount_tmpfs, run, wait_for
 from alerts_rules import ALERTS, PARTS, RULES, list_needed_series, require_each_alert, run_rule_tests
 
 # An alert has to fire for this long. With a shortened `for`, a passing state would raise it too.
@@ -145,8 +145,7 @@ def main():
     told(f'all {len(ALERTS)} alerts pass their tests on made-up series')
     directory = pathlib.Path('/dev/shm')
     mount_tmpfs(directory, '4G')
-    cluster = Cluster(pathlib.Path(sys.argv[1]).resolve(), directory)
-    cluster.start()
+    cluster = FaultyCluster(pathlib.Path(sys.argv[1]).resolve(), directory / 'cluster')
     prometheus = Prometheus(directory, cluster.cli('access', 'metrics-token', 'issue', 'prometheus'))
     try:
         wait_for('silence at the start', prometheus.is_silent, 3)

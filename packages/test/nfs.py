@@ -351,7 +351,8 @@ CASES = [
 
 def run_cases(work, wanted):
     """Returns the number of failures."""
-    shared = start_cluster(work)
+    cluster = start_cluster(work)
+    shared = cluster.mount / 'shared'
     gateway, standby, guest, failures = Gateway(work, 'first'), Gateway(work, 'second'), Guest(work), 0
     gateway.start()
     chosen = guest.run_as_root(f'mount --mkdir -t nfs {SERVER}:/eggsfs /mnt/any; findmnt -no OPTIONS /mnt/any; umount /mnt/any')

@@ -8,9 +8,14 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.append(str(ROOT / 'scripts'))
+
+from local_cluster import LocalCluster
+
 RECIPE = ROOT / 'packages/nfs'
 SERVER, CLIENT = '10.111.0.1', '10.111.0.2'
 MODULES = 'netfs fscache sunrpc grace lockd nfs nfs_acl nfsv3 dns_resolver nfsv4'
@@ -37,14 +42,13 @@ def wait_for(what, condition):
 
 
 def start_cluster(work):
-    """Returns a directory with the policy `edit on`, as another host sees it."""
+    """Returns a cluster whose directory /shared has the policy `edit on`. Its mount acts as another host."""
     shell(f"""mount -t tmpfs tmpfs /run; ip link set lo up; {RPC_SERVICES}
-        ip tuntap add dev tap0 mode tap; ip addr add {SERVER}/30 dev tap0; ip link set tap0 up
-        eggsrun --dir {work}/cluster --meta-replicas 1 --registry-port 10001 --http-port 5000 --daemon""")
-    os.environ.update(EGGS_SECRET_FILE=f'{work}/cluster/secret/client', EGGS_CLUSTER_SECRET_FILE=f'{work}/cluster/secret/cluster')
-    shell(f"""mkdir -m 777 {work}/cluster/mnt/shared; eggscli policy set /shared edit on
+        ip tuntap add dev tap0 mode tap; ip addr add {SERVER}/30 dev tap0; ip link set tap0 up""")
+    cluster = LocalCluster(None, f'--dir={work}/cluster', '--meta-replicas=1')
+    shell(f"""mkdir -m 777 {cluster.mount}/shared; eggscli policy set /shared edit on
         eggscli access identity issue nfs {work}/credential --root /shared --renewable""")
-    return work / 'cluster/mnt/shared'
+    return cluster
 
 
 class Gateway:

@@ -14,7 +14,9 @@ import sys
 import time
 from pathlib import Path
 
-import cluster
+sys.path.append(str(Path(__file__).resolve().parents[3] / 'scripts'))
+
+from local_cluster import LocalCluster
 from .engines import ENGINES
 
 HERE = Path(__file__).resolve().parent
@@ -76,10 +78,10 @@ class Site:
     """A cluster with two hosts. The databases are in /db/live, and programs run for those that `engines` names."""
 
     def __init__(self, running):
-        self.cluster, self.scratch = running, running.place / 'scratch'
+        self.cluster, self.scratch = running, running.directory / 'scratch'
         self.scratch.mkdir()
-        running.place.chmod(0o755)
-        self.mounts = [running.mount(f'host{number}') for number in range(2)]
+        running.directory.chmod(0o755)
+        self.mounts = [running.add_mount(f'host{number}') for number in range(2)]
         for words in 'mkdir /db /db/live', 'policy set /db edit on', 'mkdir' + ''.join(f' /db/live/{name}' for name in ENGINES):
             running.cli(*words.split())
         self.engines = list(ENGINES)
@@ -187,7 +189,7 @@ def killed_mount(site):
                 fcntl.lockf(file, fcntl.LOCK_EX)
                 fcntl.flock(file, fcntl.LOCK_EX)
     site.verify(1, last_commits(writers))
-    site.mounts[0] = site.cluster.mount('again')
+    site.mounts[0] = site.cluster.add_mount('again')
 
 
 FAULTS = {fault.__name__: fault for fault in (
@@ -202,7 +204,7 @@ def pair_engines(seed):
 
 
 def run_faults(programs, plan):
-    with cluster.running(programs, '--no-mount', '--meta-replicas=3') as running:
+    with LocalCluster(programs, '--no-mount', '--meta-replicas=3') as running:
         site = Site(running)
         for fault, engines in plan:
             print(time.strftime('%H:%M:%S'), fault.replace('_', ' '), flush=True)

@@ -70,5 +70,5 @@ done
 mkdir "$WORK/counted"
 "${client[@]}" eggsfuse --mount "$WORK/counted" --http 127.0.0.1:9100 ${CACHED:+--cache "$WORK/cache"} 2>"$WORK/counted.log" &
 "${client[@]}" timeout 60 sh -c "until mountpoint -q '$WORK/counted'; do sleep 0.1; done"
-export EGGS_COUNTERS='127.0.0.1:5000 127.0.0.1:9100'
+export EGGS_COUNTERS="${EGGS_DASHBOARD#http://} 127.0.0.1:9100"
 "${client[@]}" python3 -B "$(dirname "$0")/jobs.py" --packages "$packages" "$@" "eggs=$WORK/counted" "${mounts[@]}"
