@@ -46,7 +46,7 @@ test-ci: ## runs what CI adds to `make test`: the lints and all other promises
 
 # Each of these makes a stage test less, or other programs.
 NARROWING := ARGS PARTS PACKED OLD ROUNDS CHAOS_SECONDS FUZZ_SECONDS CRASH_SEEDS MOUNT_SEEDS MOUNT_CHECKS EGGS_SEEDS \
-	EGGS_BIN_DIR EGGS_PROGRAMS EGGSFS_PROGRAMS MODULE UPDATE_EXPECT PYTEST_ADDOPTS PROPTEST_CASES
+	EGGS_BIN_DIR EGGSFS_PROGRAMS MODULE UPDATE_EXPECT PYTEST_ADDOPTS PROPTEST_CASES
 test-all: STAGES ?= $(ALL_STAGES)
 test-all: ## runs each stage that has not passed on this source, with fresh seeds; needs root; STAGES='fuzz dist' for some
 test-release: STAGES ?= $(RELEASE_STAGES)

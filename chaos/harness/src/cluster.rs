@@ -57,6 +57,14 @@ impl ClusterOptions<'_> {
             ..Self::default()
         }
     }
+
+    /// One replica, enough failure domains for the widest default scheme, and no mount.
+    pub fn unmounted() -> Self {
+        Self {
+            args: &["--meta-replicas=1", "--failure-domains=14", "--no-mount"],
+            ..Self::default()
+        }
+    }
 }
 
 /// A running cluster. Its processes, mounts and files go when this value is dropped, or when this

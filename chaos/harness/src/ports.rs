@@ -1,4 +1,8 @@
-//! Ports for clusters that run side by side. The tests of other crates include this file.
+//! Ports for servers that a test stops and starts again. The tests of the registry include this
+//! file.
+//!
+//! `eggsrun` can choose free ports itself, but its claim on them ends when it stops. The cluster of
+//! another test could then take them.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 

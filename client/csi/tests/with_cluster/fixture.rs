@@ -16,11 +16,10 @@ use eggs_csi::spec::{
     CapacityRange, CreateSnapshotRequest, CreateVolumeRequest, DeleteSnapshotRequest,
     DeleteVolumeRequest, Snapshot, Volume, VolumeCapability,
 };
+use eggs_harness::TestCluster;
 use rustix::process::{Pid, Signal, kill_process};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
-
-use crate::small_cluster::SmallCluster;
 
 pub const MIB: i64 = 1 << 20;
 const WAIT_MAX: Duration = Duration::from_secs(90);
@@ -101,14 +100,14 @@ pub fn volume_request(name: &str, bytes: i64) -> CreateVolumeRequest {
 
 /// The controller, and an operator's view of the cluster.
 pub struct TestController<'a> {
-    pub cluster: &'a SmallCluster,
+    pub cluster: &'a TestCluster,
     pub client: Client,
     process: DriverProcess,
     channel: Channel,
 }
 
 impl<'a> TestController<'a> {
-    pub async fn start(cluster: &'a SmallCluster) -> Self {
+    pub async fn start(cluster: &'a TestCluster) -> Self {
         let key = Credentials::from_file(&cluster_secret(cluster), PeerRole::Server).unwrap();
         let config = ClientConfig::new(vec![cluster.registry()], key, "test");
         let (process, channel) = start_controller(cluster).await;
@@ -164,10 +163,8 @@ impl<'a> TestController<'a> {
 
     /// Runs `eggscli` with the cluster secret.
     pub fn run_cli(&self, arguments: &[&str]) {
-        let mut command = Command::new(self.cluster.program("eggscli"));
-        command.env("EGGS_REGISTRY", self.cluster.registry().to_string());
+        let mut command = self.cluster.program("eggscli");
         command.env("EGGS_CLUSTER_SECRET_FILE", cluster_secret(self.cluster));
-        command.env("XDG_CONFIG_HOME", self.cluster.home().join("config"));
         let output = command.args(arguments).output().unwrap();
         assert!(output.status.success(), "{output:?}");
     }
@@ -205,13 +202,13 @@ impl<'a> TestController<'a> {
     }
 }
 
-pub fn cluster_secret(cluster: &SmallCluster) -> PathBuf {
-    cluster.secret().with_file_name("cluster")
+pub fn cluster_secret(cluster: &TestCluster) -> PathBuf {
+    cluster.dir().join("secret/cluster")
 }
 
-async fn start_controller(cluster: &SmallCluster) -> (DriverProcess, Channel) {
-    let socket = cluster.home().join("controller.sock");
-    let mut command = Command::new(cluster.program("eggscsi"));
+async fn start_controller(cluster: &TestCluster) -> (DriverProcess, Channel) {
+    let socket = cluster.scratch().unwrap().join("controller.sock");
+    let mut command = cluster.program("eggscsi");
     command.arg("controller").arg("--endpoint").arg(&socket);
     // A name that does not resolve stands for a pod that is down.
     let registry = format!("down.invalid:7000,{}", cluster.registry());

@@ -80,7 +80,7 @@ pub struct TestNode {
 
 impl TestNode {
     pub async fn start(driver: &TestController<'_>) -> Self {
-        let home = driver.cluster.home();
+        let home = driver.cluster.scratch().unwrap();
         let (kubelet, secret) = (home.join("k"), home.join("node.secret"));
         let root = "--root=/kubernetes/credentials:ro";
         driver.run_cli(&[
@@ -94,7 +94,7 @@ impl TestNode {
         enter_own_namespace(&kubelet);
         let template = PodTemplate {
             kubelet,
-            program: driver.cluster.program("eggscsi"),
+            program: eggs_harness::program_dir().unwrap().join("eggscsi"),
             registry: driver.cluster.registry().to_string(),
             secret,
             options: Vec::new(),

@@ -8,22 +8,16 @@ mod fixture;
 mod fixture_node;
 mod node;
 mod registration;
-#[path = "../../../object-store/tests/with_cluster/small_cluster.rs"]
-#[allow(
-    dead_code,
-    reason = "these tests need a client with the cluster secret"
-)]
-mod small_cluster;
 mod survival;
 
+use eggs_harness::{ClusterOptions, TestCluster};
 use fixture::TestController;
 use fixture_node::TestNode;
-use small_cluster::SmallCluster;
 
 /// One cluster for all: starting it takes longer than most of these.
 #[tokio::test]
 async fn driver_serves_volumes_of_a_cluster() {
-    let cluster = SmallCluster::start();
+    let cluster = TestCluster::start(ClusterOptions::unmounted()).unwrap();
     let mut driver = TestController::start(&cluster).await;
     controller::bad_requests_get_their_codes(&driver).await;
     controller::concurrent_requests_make_one_volume(&driver).await;

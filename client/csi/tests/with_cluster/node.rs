@@ -122,7 +122,7 @@ pub async fn hostile_paths_are_refused(driver: &TestController<'_>, node: &TestN
     let volume = node.provide_volume(driver, "h").await;
     let (kubelet, outside) = (
         &node.template.kubelet,
-        driver.cluster.home().join("outside"),
+        driver.cluster.scratch().unwrap().join("outside"),
     );
     fs::create_dir_all(outside.join("dir")).unwrap();
     fs::create_dir(volume.join("dir")).unwrap();
@@ -176,7 +176,7 @@ pub async fn static_volumes_use_their_secret(driver: &TestController<'_>, node: 
     driver.write_file("data/train", "f", "monday").await;
     driver.run_cli(&["snapshot", "create", "--no-digest", "/kubernetes/data", "s"]);
     driver.write_file("data/train", "f", "tuesday").await;
-    let file = driver.cluster.home().join("data.secret");
+    let file = driver.cluster.scratch().unwrap().join("data.secret");
     let root = "--root=/kubernetes/data";
     driver.run_cli(&[
         "access",

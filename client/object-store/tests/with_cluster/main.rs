@@ -5,10 +5,10 @@
 #[path = "../../examples/latest.rs"]
 mod latest;
 mod own;
-mod small_cluster;
 mod suite;
 
 use eggs_client::{Client, InodeId, Name, NewAttributes};
+use eggs_harness::{ClusterOptions, TestCluster};
 use eggs_object_store::{EggsStore, ObjectTree};
 
 const NEW: NewAttributes = NewAttributes::new(0o755, 0, 0);
@@ -26,8 +26,8 @@ async fn store(client: &Client, name: &str) -> EggsStore {
 /// One cluster for all: starting it takes longer than most of these.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn object_store_passes_its_suite_on_a_cluster() {
-    let cluster = small_cluster::SmallCluster::start();
-    let client = cluster.client().await;
+    let cluster = TestCluster::start(ClusterOptions::unmounted()).unwrap();
+    let client = cluster.client().await.unwrap();
     suite::the_suite_of_the_trait_passes(&client).await;
     own::an_empty_directory_is_none(&client).await;
     own::a_writer_outlives_its_directory(&client).await;

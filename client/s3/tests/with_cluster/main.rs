@@ -2,9 +2,6 @@
 
 #![allow(clippy::unwrap_used)]
 
-#[path = "../../../object-store/tests/with_cluster/small_cluster.rs"]
-mod small_cluster;
-
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
@@ -14,10 +11,10 @@ use std::process::{Child, Command, Stdio};
 
 use eggs_client::snapshot::SnapshotProgress;
 use eggs_client::{Client, FollowLast};
+use eggs_harness::{ClusterOptions, TestCluster};
 use eggs_proto::shard::BeginSnapshot;
 use eggs_proto::snapshot::SnapshotOrigin;
 use eggs_proto::{InodeId, Name, NewAttributes};
-use small_cluster::SmallCluster;
 
 const KEYS: &str = r#"
 [[key]]
@@ -44,19 +41,19 @@ struct ServerProcess {
 }
 
 impl ServerProcess {
-    fn start(cluster: &SmallCluster, options: &[&str]) -> Self {
-        let keys = cluster.home().join("keys.toml");
+    fn start(cluster: &TestCluster, options: &[&str]) -> Self {
+        let keys = cluster.scratch().unwrap().join("keys.toml");
         fs::write(&keys, KEYS).unwrap();
         fs::set_permissions(&keys, fs::Permissions::from_mode(0o600)).unwrap();
         let mut process = Command::new(env!("CARGO_BIN_EXE_eggss3"))
             .args(["--root=/s3", "--listen=127.0.0.1:0", "--log-format=json"])
             .arg(format!("--registry={}", cluster.registry()))
             .arg("--secret-file")
-            .arg(cluster.secret())
+            .arg(cluster.dir().join("secret/client"))
             .arg("--keys")
             .arg(&keys)
             .args(options)
-            .current_dir(cluster.home())
+            .current_dir(cluster.scratch().unwrap())
             .stdin(Stdio::null())
             .stderr(Stdio::piped())
             .spawn()
@@ -113,8 +110,8 @@ fn python() -> Command {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn s3_clients_work_against_a_cluster() {
-    let cluster = SmallCluster::start();
-    let client = cluster.client().await;
+    let cluster = TestCluster::start(ClusterOptions::unmounted()).unwrap();
+    let client = cluster.client().await.unwrap();
     let new = NewAttributes::new(0o755, 0, 0);
     let root = Name::new("s3").unwrap();
     client
@@ -127,7 +124,7 @@ async fn s3_clients_work_against_a_cluster() {
     server.run(
         Command::new("openssl")
             .args(certify.split(' '))
-            .current_dir(cluster.home()),
+            .current_dir(cluster.scratch().unwrap()),
     );
     let with_tls = ServerProcess::start(
         &cluster,
@@ -136,7 +133,10 @@ async fn s3_clients_work_against_a_cluster() {
     server.run(
         python()
             .env("S3_TLS_ENDPOINT", format!("https://{}", with_tls.address))
-            .env("S3_CERTIFICATE", cluster.home().join("chain.pem")),
+            .env(
+                "S3_CERTIFICATE",
+                cluster.scratch().unwrap().join("chain.pem"),
+            ),
     );
     with_rclone(&cluster, &server);
     with_snapshots(&client, &server).await;
@@ -162,8 +162,9 @@ async fn with_snapshots(client: &Client, server: &ServerProcess) {
 }
 
 /// A tree with a file in parts goes there, is compared, and comes back.
-fn with_rclone(cluster: &SmallCluster, server: &ServerProcess) {
-    let (tree, back) = (cluster.home().join("tree"), cluster.home().join("back"));
+fn with_rclone(cluster: &TestCluster, server: &ServerProcess) {
+    let scratch = cluster.scratch().unwrap();
+    let (tree, back) = (scratch.join("tree"), scratch.join("back"));
     fs::create_dir_all(tree.join("deep/er")).unwrap();
     fs::write(tree.join("a"), "a").unwrap();
     fs::write(tree.join("deep/er/b"), vec![b'b'; 20 << 20]).unwrap();
