@@ -10,27 +10,8 @@ BUILD_MEASURED = $(if $(filter dist,$(MEASURED)),$(BUILD_DIST),cargo build $(QUI
 bench-programs: $(MEASURED_TARGET)
 	$(BUILD_MEASURED) --bin eggsbench
 
-# eggsbench runs this example to learn what Raft and RocksDB can do at best.
-bench-limits: bench-programs
-	$(BUILD_MEASURED) --example limits
-
 bench: bench-programs
 	$(BENCH)
-
-bench-meta: bench-limits ## metadata in depth; META="--clients 64" for less
-	$(BENCH) meta $(META)
-
-FILES ?= 10000000
-bench-meta-large: bench-limits ## the same beside a cluster with FILES=10000000 files; needs 10 GB and a quarter of an hour
-	$(BENCH) meta --clients 64 --entries 0 --files $(FILES)
-
-BASELINE ?=
-bench-data: bench-programs ## content in depth; BASELINE=DIR runs the programs of another build first
-	$(if $(BASELINE),$(BASELINE)/eggsbench $(ARGS) data $(DATA))
-	$(BENCH) data $(DATA)
-
-bench-mount: bench-programs $(if $(IS_ROOT),bench-jobs) ## also small files and trees through the mount; with BASELINE=DIR two builds take turns
-	$(if $(BASELINE),BASELINE=$(BASELINE)) $(BENCH) mount $(MOUNT)
 
 PEERS ?= ceph moosefs
 RUN_JOBS = PEERS="$(PEERS)" PATH="$(MEASURED_BIN):$$PATH" $(RECORD) scripts/with-cluster.sh chaos/bench/jobs/run.sh $(JOB_PACKAGES) --json
@@ -55,9 +36,6 @@ bench-jobs-cached: ROUNDS = 3
 bench-jobs-cached: $(MEASURED_TARGET) $(JOB_PACKAGES) ## epochs through a cache, beside the local disk that has the cache
 	CACHED=1 $(RUN_JOBS) --only "training: write,training: epoch,training: later" $(JOBS)
 
-bench-repair: bench-programs ## one of 16 disks, rebuilt by 1, 2 and 4 collectors
-	$(BENCH) repair
-
 bench-mirror: bench-programs ## snapshot and mirror of 100,000 files, beside rclone sync; MIRROR="--files 3000" for less
 	@scripts/deps.sh rclone
 	$(BENCH) mirror $(MIRROR)
@@ -76,15 +54,6 @@ bench-links: tools ## a mount behind links of 20 to 1,000 Mbit/s, beside plain T
 
 bench-tenants: bench-programs ## the latency of one identity while another floods the cluster
 	$(BENCH) tenants
-
-KILLS ?= 100
-bench-failover: bench-programs ## the time without a leader after kill -9, hand-over, idle load and restart
-	$(BENCH) failover --kills $(KILLS)
-
-bench-interfaces: WHEEL = --release
-bench-interfaces: $(MEASURED_TARGET) python-install ## library, mount, Python and S3 beside SeaweedFS; needs root and micromamba
-	@scripts/deps.sh seaweedfs
-	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh client/python/benchmarks/interfaces.sh $(PYTHON) $(EGGSFS_CACHE)/weed/bin/weed
 
 bench-s3: $(MEASURED_TARGET) ## uploads, downloads and a listing beside SeaweedFS and MinIO; needs root and micromamba; S3="--keys 10000" for less
 	@scripts/deps.sh seaweedfs minio

@@ -5,11 +5,10 @@ python-wheel:
 	@client/python/make.sh wheel $(ARGS)
 
 PYTHON := $(CARGO_TARGET_DIR)/python-tests/bin/python
-# The wheel of the tests has debug assertions, and compiles in a third of the time. Benchmarks give WHEEL=--release.
-WHEEL ?=
+# The wheel of the tests has debug assertions, and compiles in a third of the time.
 python-install:
 	@scripts/deps.sh python
-	@client/python/make.sh install $(WHEEL)
+	@client/python/make.sh install
 
 pytest = cd client/python && EGGSFS_PROGRAMS=$(or $(EGGSFS_PROGRAMS),$(BIN)) $(1) -P -m pytest -q -p no:cacheprovider $(ARGS)
 python-test: python-install $(if $(EGGSFS_PROGRAMS),,build) ## tests the Python package on a small cluster; ARGS=... for pytest
@@ -17,7 +16,7 @@ python-test: python-install $(if $(EGGSFS_PROGRAMS),,build) ## tests the Python 
 
 python-large-test: $(if $(EGGSFS_PROGRAMS),,build) ## the same with torch and Ray; needs micromamba
 	@scripts/deps.sh python
-	@client/python/make.sh install-large $(WHEEL)
+	@client/python/make.sh install-large
 	$(CARGO_TARGET_DIR)/python-large-tests/bin/python -c 'import ray, torch, torchdata' # or pytest would skip their tests
 	$(call pytest,$(CARGO_TARGET_DIR)/python-large-tests/bin/python) -rs # scripts/stages.sh reads what was skipped
 

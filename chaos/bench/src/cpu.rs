@@ -122,11 +122,6 @@ pub fn peak_mb(cluster: &TestCluster, role: &str) -> Result<f64> {
     Ok(most)
 }
 
-/// The highest memory use of this process.
-pub fn own_peak_mb() -> Result<f64> {
-    Ok(megabytes(Process::myself()?.status()?.vmhwm))
-}
-
 fn megabytes(kibibytes: Option<u64>) -> f64 {
     kibibytes.unwrap_or(0) as f64 * 1024.0 / 1e6
 }

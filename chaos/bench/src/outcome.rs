@@ -1,7 +1,7 @@
 //! The result and the cost of measured work.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::Result;
 use eggs_harness::TestCluster;
@@ -15,8 +15,8 @@ pub enum CountedUnit {
     Entries,
 }
 
-/// Sums over one or more rounds.
-#[derive(Debug, Default)]
+/// The sums of one round.
+#[derive(Debug)]
 pub struct RoundOutcome {
     count: f64,
     seconds: f64,
@@ -39,14 +39,6 @@ pub struct UsageMeter<'a> {
     began: Instant,
 }
 
-/// How to treat compactions that are due after a round.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LateTables {
-    Left,
-    /// Wait for them and count them, so that they do not disturb the next round.
-    Counted,
-}
-
 impl<'a> UsageMeter<'a> {
     pub fn begin(cluster: &'a TestCluster) -> Result<Self> {
         Ok(Self {
@@ -59,12 +51,9 @@ impl<'a> UsageMeter<'a> {
     }
 
     /// Ends the measurement of `count` operations.
-    pub async fn end(self, count: u64, micros: Vec<u32>, late: LateTables) -> Result<RoundOutcome> {
+    pub fn end(self, count: u64, micros: Vec<u32>) -> Result<RoundOutcome> {
         let seconds = self.began.elapsed().as_secs_f64();
         let client = cpu::own() - self.client;
-        if late == LateTables::Counted {
-            quiet(self.cluster).await?;
-        }
         Ok(RoundOutcome {
             count: count as f64,
             seconds,
@@ -76,76 +65,20 @@ impl<'a> UsageMeter<'a> {
     }
 }
 
-/// Waits until no compaction runs, for at most half a minute.
-async fn quiet(cluster: &TestCluster) -> Result<()> {
-    const WINDOW: Duration = Duration::from_millis(200);
-    let began = Instant::now();
-    while began.elapsed() < Duration::from_secs(30) {
-        let before = cpu::seconds_of_tables(cluster)?;
-        tokio::time::sleep(WINDOW).await;
-        if cpu::seconds_of_tables(cluster)? - before < 0.015 {
-            return Ok(());
-        }
-    }
-    Ok(())
-}
-
 impl RoundOutcome {
-    /// Adds another round of the same work.
-    pub fn add(&mut self, other: Self) {
-        self.count += other.count;
-        self.seconds += other.seconds;
-        self.micros.extend(other.micros);
-        for (role, seconds) in other.used {
-            *self.used.entry(role).or_default() += seconds;
-        }
-        self.tables += other.tables;
-        self.client += other.client;
-    }
-
     /// Operations per second.
-    pub fn rate(&self) -> f64 {
+    fn rate(&self) -> f64 {
         self.count / self.seconds
     }
 
     /// CPU microseconds of all servers per operation.
-    pub fn server_micros(&self) -> f64 {
+    fn server_micros(&self) -> f64 {
         cpu::servers(&self.used) * 1e6 / self.count.max(1.0)
     }
 
-    /// Like `server_micros`, without flushes and compactions. These come in bursts and serve
-    /// earlier operations, too.
-    pub fn calm_server_micros(&self) -> f64 {
-        self.server_micros() - self.tables * 1e6 / self.count.max(1.0)
-    }
-
     /// CPU microseconds of the benchmark per operation.
-    pub fn client_micros(&self) -> f64 {
+    fn client_micros(&self) -> f64 {
         self.client * 1e6 / self.count.max(1.0)
-    }
-
-    /// CPU microseconds of mount and servers per operation.
-    pub fn mounted_micros(&self) -> f64 {
-        self.mount_micros() + self.server_micros()
-    }
-
-    fn mount_micros(&self) -> f64 {
-        self.used.get("fuse").copied().unwrap_or(0.0) * 1e6 / self.count.max(1.0)
-    }
-
-    /// Reports the figures of work through the mount.
-    pub fn tell_mount(&self, what: &str, report: &mut BenchReport) {
-        report.add(what, self.rate(), "1/s");
-        if !self.micros.is_empty() {
-            report.percentiles(what, self.micros.clone());
-        }
-        for (part, micros) in [
-            ("CPU of mount and servers", self.mounted_micros()),
-            ("of it the mount", self.mount_micros()),
-            ("of it the servers", self.server_micros()),
-        ] {
-            report.add(&format!("{what}: {part}"), micros, "us/op");
-        }
     }
 
     /// Reports throughput, latency and CPU.
@@ -166,7 +99,7 @@ impl RoundOutcome {
         for (role, micros) in cpu::shares(&self.used, count) {
             add(report, &format!("of it {role}"), micros);
         }
-        let tables = self.server_micros() - self.calm_server_micros();
+        let tables = self.tables * 1e6 / count;
         add(report, "of it writing and merging tables", tables);
         add(report, "client CPU", self.client_micros());
     }

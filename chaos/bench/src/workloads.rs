@@ -11,10 +11,11 @@ use eggs_client::Client;
 use eggs_proto::{InodeId, LIST_ENTRIES_MAX};
 use futures::future::try_join_all;
 
-use crate::dataset::SpreadFiles;
 use crate::outcome::{CountedUnit, RoundOutcome, UsageMeter};
-use crate::round::{BenchRound, RoundClient};
+use crate::round::BenchRound;
 
+/// Directories that the work is spread over.
+const DIRECTORIES: usize = 64;
 /// Files in the directory for listings.
 const LISTED: u64 = 40_000;
 
@@ -29,8 +30,6 @@ pub enum BenchOperation {
     Stat,
     /// Look up file names.
     Lookup,
-    /// Look up randomly chosen names of very many files. Few names repeat, so caches do not help.
-    LookupDrawn,
     MakeDirectory,
     /// Rename files between two directories.
     Rename,
@@ -45,20 +44,17 @@ pub struct BenchDataset {
     known: eggs_proto::Name,
     parent: InodeId,
     listed: InodeId,
-    /// Present in a cluster with very many files.
-    pub spread_files: Option<SpreadFiles>,
     /// Number of rounds so far. Names of new files contain it.
     rounds: AtomicU64,
 }
 
 impl BenchOperation {
-    pub fn name(self, directories: usize) -> String {
+    pub fn name(self) -> String {
         match self {
-            Self::CreateSpread => format!("create with 100 bytes in {directories} directories"),
+            Self::CreateSpread => format!("create with 100 bytes in {DIRECTORIES} directories"),
             Self::CreateInOne => "create with 100 bytes in one directory".into(),
             Self::Stat => "stat".into(),
             Self::Lookup => "lookup".into(),
-            Self::LookupDrawn => "lookup of any file".into(),
             Self::MakeDirectory => "mkdir in one directory".into(),
             Self::Rename => "rename across directories".into(),
             Self::List => format!("listing of {LISTED} entries with attributes"),
@@ -71,7 +67,6 @@ impl BenchOperation {
             | Self::CreateInOne
             | Self::Stat
             | Self::Lookup
-            | Self::LookupDrawn
             | Self::MakeDirectory
             | Self::Rename => CountedUnit::Operations,
             Self::List => CountedUnit::Entries,
@@ -80,43 +75,20 @@ impl BenchOperation {
 }
 
 impl BenchDataset {
-    /// Makes the directories and files that `operations` need. All names begin with the prefix.
-    pub async fn make(
-        client: &Client,
-        prefix: &str,
-        directories: usize,
-        operations: &[BenchOperation],
-    ) -> Result<Self> {
+    pub async fn make(client: &Client) -> Result<Self> {
         let known = name("known")?;
-        let dirs = make_directories(
-            client,
-            InodeId::ROOT,
-            &format!("{prefix}spread"),
-            directories,
-        )
-        .await?;
-        if operations.contains(&BenchOperation::Lookup) {
-            try_join_all(dirs.iter().map(|dir| create(client, *dir, &known))).await?;
-        }
-        let (parent, listed) = (
-            make_directories(client, InodeId::ROOT, &format!("{prefix}parent"), 1).await?[0],
-            make_directories(client, InodeId::ROOT, &format!("{prefix}listed"), 1).await?[0],
-        );
-        if operations.contains(&BenchOperation::List) {
-            make_listed(client, listed).await?;
-        }
+        let dirs = make_directories(client, InodeId::ROOT, "spread", DIRECTORIES).await?;
+        try_join_all(dirs.iter().map(|dir| create(client, *dir, &known))).await?;
+        let parent = make_directories(client, InodeId::ROOT, "parent", 1).await?[0];
+        let listed = make_directories(client, InodeId::ROOT, "listed", 1).await?[0];
+        make_listed(client, listed).await?;
         Ok(Self {
             dirs,
             known,
             parent,
             listed,
-            spread_files: None,
             rounds: AtomicU64::new(0),
         })
-    }
-
-    pub fn directories(&self) -> usize {
-        self.dirs.len()
     }
 
     pub async fn run(&self, work: BenchOperation, round: BenchRound<'_>) -> Result<RoundOutcome> {
@@ -126,73 +98,50 @@ impl BenchDataset {
             BenchOperation::CreateInOne => self.create_in_one(number, round).await,
             BenchOperation::Stat => self.stat(round).await,
             BenchOperation::Lookup => self.lookup(round).await,
-            BenchOperation::LookupDrawn => self.lookup_drawn(number, round).await,
             BenchOperation::MakeDirectory => self.make_directory(number, round).await,
             BenchOperation::Rename => self.rename(number, round).await,
             BenchOperation::List => list(round, self.listed).await,
         };
-        done.with_context(|| work.name(self.dirs.len()))
+        done.with_context(|| work.name())
     }
 
     async fn create_spread(&self, number: u64, round: BenchRound<'_>) -> Result<RoundOutcome> {
-        let make = |worker: RoundClient<'_>, n: u64| {
-            let (client, index) = (worker.client.clone(), worker.index);
-            let dir = self.dirs[(index + n as usize * 7) % self.dirs.len()];
-            async move { create(&client, dir, &name(format!("s{number}-{index}-{n}"))?).await }
+        let make = |index: usize, n: u64| async move {
+            let dir = self.dir(index + n as usize * 7);
+            create(round.client, dir, &name(format!("s{number}-{index}-{n}"))?).await
         };
         round.run(make).await
     }
 
     async fn create_in_one(&self, number: u64, round: BenchRound<'_>) -> Result<RoundOutcome> {
-        let make = |worker: RoundClient<'_>, n: u64| {
-            let (client, index, dir) = (worker.client.clone(), worker.index, self.dirs[0]);
-            async move { create(&client, dir, &name(format!("o{number}-{index}-{n}"))?).await }
+        let make = |index: usize, n: u64| async move {
+            let name = name(format!("o{number}-{index}-{n}"))?;
+            create(round.client, self.dirs[0], &name).await
         };
         round.run(make).await
     }
 
-    fn at(&self, worker: RoundClient<'_>, n: u64) -> InodeId {
-        self.dirs[(worker.index + n as usize) % self.dirs.len()]
+    fn dir(&self, index: usize) -> InodeId {
+        self.dirs[index % self.dirs.len()]
     }
 
     async fn stat(&self, round: BenchRound<'_>) -> Result<RoundOutcome> {
-        let one = |worker: RoundClient<'_>, n| {
-            let (client, dir) = (worker.client.clone(), self.at(worker, n));
-            async move { stat(&client, dir).await }
-        };
+        let one = |index: usize, n: u64| stat(round.client, self.dir(index + n as usize));
         round.run(one).await
     }
 
     async fn lookup(&self, round: BenchRound<'_>) -> Result<RoundOutcome> {
-        let one = |worker: RoundClient<'_>, n| {
-            let (client, dir) = (worker.client.clone(), self.at(worker, n));
-            async move { lookup(&client, dir, &self.known).await }
-        };
-        round.run(one).await
-    }
-
-    async fn lookup_drawn(&self, number: u64, round: BenchRound<'_>) -> Result<RoundOutcome> {
-        let spread_files = self
-            .spread_files
-            .as_ref()
-            .context("the dataset has no spread files")?;
-        let one = |worker: RoundClient<'_>, n: u64| {
-            let (client, index) = (worker.client.clone(), worker.index as u64);
-            async move {
-                let (dir, name) = spread_files.draw(number << 48 | index << 32 | n)?;
-                anyhow::Ok(lookup(&client, dir, &name).await?)
-            }
-        };
+        let one =
+            |index: usize, n: u64| lookup(round.client, self.dir(index + n as usize), &self.known);
         round.run(one).await
     }
 
     async fn make_directory(&self, number: u64, round: BenchRound<'_>) -> Result<RoundOutcome> {
-        let make = |worker: RoundClient<'_>, n: u64| {
-            let (client, index) = (worker.client.clone(), worker.index);
-            async move {
-                let name = name(format!("{number}-{index}-{n}"))?;
-                make_directory(&client, self.parent, &name).await.map(drop)
-            }
+        let make = |index: usize, n: u64| async move {
+            let name = name(format!("{number}-{index}-{n}"))?;
+            make_directory(round.client, self.parent, &name)
+                .await
+                .map(drop)
         };
         round.run(make).await
     }
@@ -200,19 +149,15 @@ impl BenchDataset {
     /// Each client renames its own file back and forth.
     async fn rename(&self, number: u64, round: BenchRound<'_>) -> Result<RoundOutcome> {
         let moving = |index: usize| name(format!("moving{number}-{index}"));
-        let dir = |index: usize| self.dirs[index % self.dirs.len()];
         for index in 0..round.clients {
-            create(&round.machines[0], dir(index), &moving(index)?).await?;
+            create(round.client, self.dir(index), &moving(index)?).await?;
         }
-        let there = |worker: RoundClient<'_>, n: u64| {
-            let (client, index) = (worker.client.clone(), worker.index);
-            async move {
-                let (from, to) = match n % 2 {
-                    0 => (index, index + 1),
-                    _ => (index + 1, index),
-                };
-                rename(&client, dir(from), dir(to), &moving(index)?).await
-            }
+        let there = |index: usize, n: u64| async move {
+            let (from, to) = match n % 2 {
+                0 => (index, index + 1),
+                _ => (index + 1, index),
+            };
+            rename(round.client, self.dir(from), self.dir(to), &moving(index)?).await
         };
         round.run(there).await
     }
@@ -229,14 +174,14 @@ async fn make_listed(client: &Client, dir: InodeId) -> Result<()> {
     Ok(())
 }
 
-pub async fn list(round: BenchRound<'_>, dir: InodeId) -> Result<RoundOutcome> {
+async fn list(round: BenchRound<'_>, dir: InodeId) -> Result<RoundOutcome> {
     let meter = UsageMeter::begin(round.cluster)?;
-    let (begin, requests, mut entries) = (Instant::now(), round.count_requests(), 0);
+    let (begin, requests, mut entries) = (Instant::now(), round.client.request_count(), 0);
     while begin.elapsed() < round.bound {
-        entries += count(&round.machines[0], dir).await?;
+        entries += count(round.client, dir).await?;
     }
     round.check_requests(requests, entries / u64::from(LIST_ENTRIES_MAX))?;
-    meter.end(entries, Vec::new(), round.late_tables).await
+    meter.end(entries, Vec::new())
 }
 
 /// Counts the entries of a directory, page by page.

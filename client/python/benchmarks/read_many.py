@@ -1,4 +1,4 @@
-"""How fast random samples are read: with `read_many`, one after the other, and by 16 threads on a mount or with boto3.
+"""How fast random samples are read: with `read_many`, one after the other, and by 16 threads on a mount.
 
 All ways take turns in one run, each with ranges of its own, so that a busy machine slows them alike; only the ratios say something.
 
@@ -29,7 +29,6 @@ Ranges = list[tuple[str, int, int]]
 def main() -> None:
     options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     options.add_argument("--mount", help="where the same cluster is mounted")
-    options.add_argument("--s3", action="append", default=[], metavar="NAME=URL", help="an S3 server that gets the same files")
     options.add_argument("--files", type=int, default=4)
     options.add_argument("--file-bytes", type=int, default=64 << 20)
     options.add_argument("--sample-bytes", type=int, default=100_000)
@@ -82,9 +81,6 @@ def measure(fs: eggsfs.FileSystem, paths: list[str], given: argparse.Namespace) 
             list(pool.map(read, zip(ranges, parts, strict=True)))
 
         ways["threads on the mount"] = threads
-    for server in given.s3:
-        name, url = server.split("=", 1)
-        ways[f"boto3, {name}"] = through_s3(url, fs, paths)
     results: dict[str, list[tuple[float, float]]] = {way: [] for way in ways}
     for turn in range(given.rounds + 1):
         order = list(ways)
@@ -99,25 +95,6 @@ def measure(fs: eggsfs.FileSystem, paths: list[str], given: argparse.Namespace) 
             if turn:  # the first one warms up
                 results[way].append((time.perf_counter() - begun, cpu_seconds() - cpu))
     return results
-
-
-def through_s3(url: str, fs: eggsfs.FileSystem, paths: list[str]) -> Callable[[Ranges], None]:
-    import boto3
-    from botocore.config import Config
-
-    s3 = boto3.client("s3", endpoint_url=url, config=Config(max_pool_connections=THREADS))
-    s3.create_bucket(Bucket="samples")
-    for path in paths:
-        with fs.open(path, "rb") as file:
-            s3.put_object(Bucket="samples", Key=path[1:], Body=file.read())
-    pool = ThreadPoolExecutor(THREADS)
-
-    def read(wanted: tuple[str, int, int]) -> None:
-        path, offset, length = wanted
-        got = s3.get_object(Bucket="samples", Key=path[1:], Range=f"bytes={offset}-{offset + length - 1}")
-        assert len(got["Body"].read()) == length
-
-    return lambda ranges: list(pool.map(read, ranges))
 
 
 def cpu_seconds() -> float:

@@ -251,7 +251,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-proto",
             "eggs-rpc",
             "eggs-client",
-            "eggs-erasure",
             "eggs-harness",
         ],
     ),
