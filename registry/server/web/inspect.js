@@ -79,7 +79,7 @@ function versions(path, all, done) {
     });
     const isRestorable = version.owned && !version.collecting && version.size !== null;
     const state = version.removed_ms === null ? "current" : isRestorable ? restore : "gone";
-    const removed = version.removed_ms === null ? "–" : version.shown ? moment(version.removed_ms) : "never shown";
+    const removed = version.removed_ms === null ? "–" : version.shown ? moment(version.removed_ms) : "never published";
     return [moment(version.created_ms), removed, version.size === null ? "–" : bytes(version.size), state];
   };
   return table("Versions", ["Created", "Replaced or deleted", "Size", ""], all.map(row));

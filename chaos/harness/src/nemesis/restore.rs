@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use eggs_proto::ShardId;
-use eggs_proto::shard::{GetUsage, ShardReply};
+use eggs_proto::shard::GetUsage;
 use serde_json::Value;
 
 use super::context::NemesisContext;

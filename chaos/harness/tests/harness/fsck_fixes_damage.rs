@@ -14,7 +14,7 @@ use eggs_harness::{ClusterOptions, ProgramOutput, SeededContent, TestCluster, un
 use eggs_proto::fsck::{Finding, FindingCode, FixStep, ShardFix};
 use eggs_proto::shard::{
     ChangeRequest, DetachDirectory, GetTreeTotals, LockDentry, LockPurpose, ReleaseAction,
-    ReleaseDentry, ReportTrees, ShardChange, ShardQuery,
+    ReleaseDentry, ReportTrees, ShardChange,
 };
 use eggs_proto::tree::{TreeReport, TreeTotals};
 use eggs_proto::{AttributeChange, InodeId, InodeKind, Name, ShardId, Time, TransactionId};

@@ -10,9 +10,9 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use eggs_client::{Client, ClientConfig, ClientError, FollowLast};
 use eggs_harness::{ClusterOptions, ExtraMount, SeededContent, TestCluster, until};
-use eggs_proto::block::{BlockReply, BlockRequest, CheckBlock, ReadBlock};
+use eggs_proto::block::{BlockRequest, CheckBlock, PageChecksums, ReadBlock};
 use eggs_proto::registry::GetKeys;
-use eggs_proto::shard::{ShardQuery, ShardReply, StatInode, UnlinkFile};
+use eggs_proto::shard::{StatInode, UnlinkFile};
 use eggs_proto::{Checksum, ExtentBlock, ExtentBody, Name, Time, errno};
 use eggs_rpc::{CertifiedKey, Credentials, PeerRole};
 
@@ -228,7 +228,7 @@ async fn read_known(
     client: &Client,
     block: &ExtentBlock,
     checksum: Checksum,
-) -> Result<(BlockReply, Bytes), ClientError> {
+) -> Result<(PageChecksums, Bytes), ClientError> {
     let request = ReadBlock {
         disk_id: block.disk_id,
         block: block.block,

@@ -14,7 +14,7 @@ use eggs_proto::block::{
 use eggs_proto::shard::{
     AbortTransient, AddExtent, CertifyExtent, CreateTransient, DestroyTransient, KeepAlive,
     LastContent, LookupName, NewExtent, NewTransient, Publish, PublishTarget, QueryRoute, Replace,
-    ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest, StatInode, UnlinkFile,
+    ShardCall, ShardChange, ShardReply, ShardRequest, StatInode, UnlinkFile,
 };
 use eggs_proto::{
     BlockFacts, CallError, CallResult, Checksum, Cookie, ExtentBody, ExtentLayout, InodeId, MacTag,
@@ -228,7 +228,7 @@ fn lookup_of(name: &[u8]) -> Result<Vec<u8>> {
     };
     let call = ShardCall {
         shard: ShardId(0),
-        request: ShardRequest::query(QueryRoute::Leader, query),
+        request: ShardRequest::query(QueryRoute::Leader, query.into()),
     };
     let mut body = encode(&call);
     let at = body.iter().position(|b| *b == b'A').context("the name")?;

@@ -10,7 +10,7 @@ use eggs_harness::interpose::{Interposer, InterposerOptions};
 use eggs_harness::namespaces::{self, ClientHost, NetworkHub, PacketFault, PacketRule};
 use eggs_harness::{ClusterOptions, SeededContent, TestCluster, eventually, until};
 use eggs_proto::registry::{GetHealth, HealthFinding};
-use eggs_proto::shard::{GetUsage, ShardQuery, Usage};
+use eggs_proto::shard::GetUsage;
 use eggs_proto::{BlockState, ClusterMap, ExtentBody, GroupId, ShardId};
 use tokio::runtime::Runtime;
 

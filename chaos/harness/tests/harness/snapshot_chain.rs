@@ -4,8 +4,8 @@ use anyhow::{Result, ensure};
 use eggs_client::FollowLast;
 use eggs_harness::eventually;
 use eggs_proto::shard::{
-    BeginSnapshot, EntryTarget, FreezeInodes, RecordEntries, RecordedEntry, ShardQuery,
-    SnapshotUpdate, VisitSnapshots,
+    BeginSnapshot, EntryTarget, FreezeInodes, RecordEntries, RecordedEntry, SnapshotUpdate,
+    VisitSnapshots,
 };
 use eggs_proto::snapshot::{SnapshotOrigin, SnapshotRange};
 use eggs_proto::{Name, Refusal, ShardId};

@@ -11,7 +11,7 @@ use eggs_client::{Client, FollowLast};
 use eggs_harness::{
     ClusterOptions, ImpatientCollector, SeededContent, TestCluster, eventually, until,
 };
-use eggs_proto::shard::{BeginSnapshot, ShardQuery, VisitSnapshots};
+use eggs_proto::shard::{BeginSnapshot, VisitSnapshots};
 use eggs_proto::snapshot::{MerkleDigest, SnapshotInfo, SnapshotOrigin, SnapshotRange};
 use eggs_proto::{ExtentBlock, ExtentBody, InodeId, Name, ShardId};
 use tokio::runtime::Runtime;

@@ -253,7 +253,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-proto",
             "eggs-rpc",
             "eggs-client",
-            "eggs-erasure",
             "eggs-harness",
         ],
     ),
@@ -434,6 +433,17 @@ fn pure_crates_do_no_io() -> Result<()> {
         }
     }
     assert!(problems.is_empty(), "{problems:#?}");
+    Ok(())
+}
+
+#[test]
+fn parts_of_the_client_do_not_know_the_client() -> Result<()> {
+    for part in ["disks", "leases", "metadata", "shards"] {
+        for file in sources(&root().join("client/core/src").join(part))? {
+            let names_client = fs::read_to_string(&file)?.contains("crate::client");
+            ensure!(!names_client, "{} uses the whole client", file.display());
+        }
+    }
     Ok(())
 }
 

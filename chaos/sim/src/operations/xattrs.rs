@@ -1,7 +1,7 @@
 //! Extended attributes.
 
 use eggs_generator::values::{XATTR_NAMES, xattr_mode, xattr_name, xattr_value};
-use eggs_proto::shard::{RemoveXattr, SetXattr, ShardChange, ShardQuery};
+use eggs_proto::shard::{GetXattr, ListXattrs, RemoveXattr, SetXattr, ShardChange, ShardQuery};
 use eggs_proto::{InodeId, XATTR_VALUE_BYTES_MAX, XattrMode, XattrName};
 
 use super::Act;

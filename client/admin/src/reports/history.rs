@@ -52,7 +52,7 @@ impl VersionFacts {
                 (true, _) => "being collected",
                 (false, _) if old.kind.is_marker() => "delete marker",
                 (false, true) if old.kind == VersionKind::Discarded => "discarded",
-                (false, true) if !was_published(old) => "kept, never shown",
+                (false, true) if !was_published(old) => "kept, never published",
                 (false, true) => "kept",
                 (false, false) => "moved away",
             },

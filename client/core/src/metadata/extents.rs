@@ -2,7 +2,7 @@
 
 use eggs_cluster::Deadline;
 use eggs_proto::shard::{ExtentPage, ListExtents};
-use eggs_proto::{Cookie,  InodeId, LIST_ENTRIES_MAX};
+use eggs_proto::{Cookie, InodeId, LIST_ENTRIES_MAX};
 
 use crate::error::ClientError;
 

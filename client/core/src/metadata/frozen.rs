@@ -21,7 +21,7 @@ use eggs_proto::shard::{
     LookupName, QueryRequest, ReadLink, ShardQuery as Q, ShardReply, StatInode, WalkPath,
     WalkedPath,
 };
-use eggs_proto::{InodeId, Name,  Refusal, decode, encode};
+use eggs_proto::{InodeId, Name, Refusal, decode, encode};
 use parking_lot::Mutex;
 use quick_cache::unsync::Cache;
 use quick_cache::{UnitWeighter, Weighter};

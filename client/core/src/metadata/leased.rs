@@ -1,12 +1,5 @@
 //! Answers from leases, and the requests that acquire and renew them.
 
-use eggs_cluster::{Deadline, GroupCall};
-use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{
-    Dentry,  LeaseRequest, LeasedNames, ShardCall, ShardReply, ShardRequest,
-};
-use eggs_proto::{Attributes, InodeId, LEASE_MS, LEASED_RANGES, Name};
-use futures::future::BoxFuture;
 use crate::leases::{DirectoryLeases, boot_time};
 use crate::leases::{
     DirectoryUse, KnownContent, NameState, NamesOffer, PathLease, QueryStamp, SentLeaseRequest,
@@ -14,6 +7,11 @@ use crate::leases::{
 };
 use crate::shards::QUERY_ATTEMPT;
 use crate::shards::QueueNeed;
+use eggs_cluster::{Deadline, GroupCall};
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::{Dentry, LeaseRequest, LeasedNames, ShardCall, ShardReply, ShardRequest};
+use eggs_proto::{Attributes, InodeId, LEASE_MS, LEASED_RANGES, Name};
+use futures::future::BoxFuture;
 
 use super::MetadataCache;
 

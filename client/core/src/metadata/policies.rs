@@ -1,13 +1,12 @@
 //! The effective policies of directories, which a client caches for a second.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_cluster::Deadline;
-use eggs_proto::redundancy::UsableSpace;
-use eggs_proto::shard::{ChangeRequest, ClearPolicy, SetPolicy, DirectoryInfo, DescribeAtLevel};
-use eggs_proto::{DEPTH_MAX, InodeId, Policy, PolicyKind, PolicySet, Refusal};
+use eggs_proto::shard::{DescribeAtLevel, DirectoryInfo};
+use eggs_proto::{DEPTH_MAX, InodeId, Policy, PolicySet, Refusal};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -59,9 +58,9 @@ impl PolicyCache {
 
     /// Empties the cache, because this client has changed a policy that any directory may inherit.
     pub(crate) fn forget_all(&self) {
-self.own.lock().clear();
-self.effective.lock().clear();
-}
+        self.own.lock().clear();
+        self.effective.lock().clear();
+    }
 
     /// Frees the memory of the policies that are too old to be used.
     pub(crate) fn drop_expired(&self) {

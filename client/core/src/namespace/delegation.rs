@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_proto::shard::{ DelegatedAction, DelegatedChange,  };
-use eggs_proto::{Attributes, FileTime, InodeId,   Time};
+use eggs_proto::shard::{DelegatedAction, DelegatedChange};
+use eggs_proto::{Attributes, FileTime, InodeId, Time};
 
 use crate::client::Client;
 use crate::leases::boot_time;

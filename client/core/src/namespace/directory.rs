@@ -1,14 +1,12 @@
 //! Creating, removing and describing directories.
 use eggs_proto::cdc::{CdcOperation, EntryName, RemovalCondition};
-use eggs_proto::shard::{
-     DirectoryInfo, MakeSubdirectory, NewTransient, RemoveSubdirectory,
-};
+use eggs_proto::shard::{DirectoryInfo, MakeSubdirectory, NewTransient, RemoveSubdirectory};
 use eggs_proto::{
     AclKind, EncodedAcl, InodeId, InodeKind, KEPT_SETTINGS, Name, NewAttributes, Ownership,
     Refusal, ShardId,
 };
 
-use crate::client::{Client, };
+use crate::client::Client;
 use crate::error::ClientError;
 
 impl Client {

@@ -1,9 +1,9 @@
 //! Extents of a file.
 
 use crate::metadata::ExtentSource;
-use eggs_proto::{ Extent, InodeId, };
+use eggs_proto::{Extent, InodeId};
 
-use crate::client::{Client, };
+use crate::client::Client;
 use crate::error::ClientError;
 
 impl Client {

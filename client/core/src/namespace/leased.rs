@@ -2,18 +2,13 @@
 
 use std::time::Duration;
 
-use eggs_proto::shard::{
-     DirectoryCursor,     
-};
-use eggs_proto::{Attributes, InodeId,   Name};
+use eggs_proto::shard::DirectoryCursor;
+use eggs_proto::{Attributes, InodeId, Name};
 
 use crate::ListingPage;
-use crate::client::{Client, };
-use crate::leases::{ boot_time};
-use crate::leases::{
-    DirectoryUse,  NameState,    
-    
-};
+use crate::client::Client;
+use crate::leases::boot_time;
+use crate::leases::{DirectoryUse, NameState};
 
 /// How long callers may cache the names and attributes of a snapshot. Any time would be correct.
 const FROZEN_TTL: Duration = Duration::from_secs(24 * 3600);

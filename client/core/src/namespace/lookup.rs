@@ -1,8 +1,8 @@
 //! Looking up names and attributes.
-use eggs_proto::shard::{Dentry,    };
-use eggs_proto::{Attributes, InodeId, Name, };
+use eggs_proto::shard::Dentry;
+use eggs_proto::{Attributes, InodeId, Name};
 
-use crate::client::{Client, };
+use crate::client::Client;
 use crate::error::ClientError;
 
 impl Client {

@@ -1,12 +1,12 @@
 //! Storage policies: reading the effective ones, setting and clearing.
 
-use std::collections::{BTreeMap, };
-use std::sync::Arc;
 use eggs_proto::redundancy::UsableSpace;
 use eggs_proto::shard::{ChangeRequest, ClearPolicy, SetPolicy};
-use eggs_proto::{ InodeId, Policy, PolicyKind, PolicySet, };
+use eggs_proto::{InodeId, Policy, PolicyKind, PolicySet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use crate::client::{Client, };
+use crate::client::Client;
 use crate::error::ClientError;
 
 impl Client {

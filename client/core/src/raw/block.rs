@@ -1,15 +1,12 @@
 //! Requests to a disk.
 
-use bytes::{Bytes, };
-use eggs_proto::block::{
-         DiskRequest, 
-    
-};
-use eggs_proto::{  DiskId,  };
-use eggs_rpc::{CallProgress,   };
+use bytes::Bytes;
+use eggs_proto::DiskId;
+use eggs_proto::block::DiskRequest;
+use eggs_rpc::CallProgress;
 
 use super::BLOCK_ATTEMPT;
-use crate::client::{Client, };
+use crate::client::Client;
 use crate::error::ClientError;
 
 impl Client {

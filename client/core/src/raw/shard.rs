@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use eggs_cluster::{  GroupCall,   };
-use eggs_proto::shard::{
-    ChangeRequest,   QueryRequest,  QuietShard, 
-     ShardCall,   ShardReply, ShardRequest, 
-};
-use eggs_proto::{GroupId,   ShardId};
-use crate::client::{Client, };
+use crate::client::Client;
 use crate::error::ClientError;
 use crate::shards::QUERY_ATTEMPT;
+use eggs_cluster::GroupCall;
+use eggs_proto::shard::{
+    ChangeRequest, QueryRequest, QuietShard, ShardCall, ShardReply, ShardRequest,
+};
+use eggs_proto::{GroupId, ShardId};
 
 impl Client {
     /// Returns the quiesced shards, with one request to each process that leads any shard.

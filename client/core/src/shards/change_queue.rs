@@ -3,8 +3,8 @@
 //!
 //! **Invariant:** all calls of the client see the queued changes, unless those are lost.
 
-use eggs_proto::shard::{ChangeRequest,  DelegatedChange, QueryInput, ShardChange};
-use eggs_proto::{  InodeId, Name, ShardId, };
+use eggs_proto::shard::{ChangeRequest, DelegatedChange, QueryInput, ShardChange};
+use eggs_proto::{InodeId, Name, ShardId};
 use futures::future::BoxFuture;
 
 use super::ShardClient;

@@ -3,8 +3,8 @@ use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, Deadline, GroupCall, GroupError, ReplicaChoice, extract_reply};
 use eggs_proto::shard::{
-    ChangeRequest, FilePlace, QueryInput, QueryRequest, QueryRoute,  Recall,
-    RecallRequest, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest, Urgency,
+    ChangeRequest, FilePlace, QueryInput, QueryRequest, QueryRoute, Recall, RecallRequest,
+    ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest, Urgency,
 };
 use eggs_proto::{GroupId, InodeId, Refusal, ShardId};
 use futures::future::BoxFuture;

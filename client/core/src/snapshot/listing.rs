@@ -2,10 +2,9 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-     EntryDetails, FilePlace, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection,
-    ListFrozen,
+    EntryDetails, FilePlace, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection, ListFrozen,
 };
-use eggs_proto::{Attributes, InodeId, Name, };
+use eggs_proto::{Attributes, InodeId, Name};
 use futures::stream::BoxStream;
 
 use crate::client::Client;

@@ -19,7 +19,6 @@ use eggs_proto::shard::{
 use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotId};
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{InodeId, InvalidArgument, Refusal, ShardId};
-use futures::{ as _,  as _, };
 use parking_lot::Mutex;
 
 use super::SnapshotProgress;

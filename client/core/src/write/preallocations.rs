@@ -71,7 +71,8 @@ impl PoolSource for PreallocationSource {
         Box::pin(async move {
             let (Self { client, key, .. }, inner) = (&self, &self.client.inner);
             let (map, plan) = (inner.cluster.map(), key.plan);
-            let exclude = choose_exclusions(&map, plan, PAGE_BYTES as u64, &avoided_disks(&inner.disks));
+            let exclude =
+                choose_exclusions(&map, plan, PAGE_BYTES as u64, &avoided_disks(&inner.disks));
             let request = PreallocateExtents {
                 dir: inner.shards.existing_directory(self.dir),
                 extent: NewExtent::for_preallocation(plan.placement, plan.scheme, exclude),
@@ -116,8 +117,12 @@ impl FileWriter {
         let plan = policies.plan_extent(size);
         let inner = &self.client.inner;
         if plan.interim.is_some()
-            && plan_around_outage(&inner.cluster.map(), plan, &avoided_disks(&inner.disks).failed)
-                .is_some()
+            && plan_around_outage(
+                &inner.cluster.map(),
+                plan,
+                &avoided_disks(&inner.disks).failed,
+            )
+            .is_some()
         {
             return Ok(None);
         }

@@ -210,7 +210,12 @@ impl UploadWorker {
     ) -> Result<PlacedExtent, ClientError> {
         let inner = &self.plan.client.inner;
         let (map, block_bytes) = (inner.cluster.map(), encoded.layout.block_bytes());
-        let exclude = choose_exclusions(&map, encoded.plan, block_bytes, &avoided_disks(&inner.disks));
+        let exclude = choose_exclusions(
+            &map,
+            encoded.plan,
+            block_bytes,
+            &avoided_disks(&inner.disks),
+        );
         let all_welcome = exclude.is_empty();
         let mut extent = encoded.to_request(exclude);
         match self.place_at(offset, extent.clone()).await {

@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use eggs_client::{Client, ClientError, ClosedReason};
-use eggs_proto::shard::{
-    LastContent, Replace, ShardReply, TransientInfo, TransientPage, VisitTransients,
-};
+use eggs_proto::shard::{LastContent, Replace, TransientInfo, VisitTransients};
 use eggs_proto::{AttributeChange, ExtentBody, InodeId, ProcessRole, Refusal, ShardId};
 
 use crate::cluster::{Cluster, NEW, get, name, noise, put, within};

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use eggs_proto::shard::{DescribeDirectory, DirectoryInfo, ShardQuery, ShardReply};
+use eggs_proto::shard::{
+    ChangeRequest, DescribeDirectory, DirectoryInfo, ShardChange, ShardQuery, ShardReply,
+};
 use eggs_proto::{Attributes, FileTime, InodeId, InodeKind, ShardId};
 use proptest::prelude::*;
 

@@ -2,8 +2,9 @@
 
 use eggs_model::{File, Piece};
 use eggs_proto::shard::{
-    BeginSnapshot, CreateSymlink, JobProgress, NewTransient, ReleaseSnapshot, ShardQuery,
-    ShardReply, ShareExtents, SharedExtents, SnapshotUpdate, StoreDigests, UpdateSnapshot,
+    BeginSnapshot, CreateSymlink, DescribeFrozen, JobProgress, NewTransient, ReleaseSnapshot,
+    ShardQuery, ShardReply, ShareExtents, SharedExtents, SnapshotUpdate, StoreDigests,
+    UpdateSnapshot, VisitSnapshots,
 };
 use eggs_proto::snapshot::{
     FROZEN_BATCH_MAX, RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotOrigin, SnapshotRange,

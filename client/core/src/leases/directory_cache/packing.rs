@@ -98,7 +98,7 @@ impl DirectoryCache {
     }
 
     /// Returns the entry of a directory, which may be new.
-    pub(crate) fn provide_directory(&mut self, dir: InodeId) -> &mut CachedDirectory {
+    pub(super) fn provide_directory(&mut self, dir: InodeId) -> &mut CachedDirectory {
         self.unpack_directory(dir);
         self.directories.entry(dir).or_default()
     }
