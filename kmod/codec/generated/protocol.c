@@ -55,14 +55,14 @@ void wire_put_block_facts(struct eggs_writer *w, const struct wire_block_facts *
 	eggs_put_int(w, v->checksum);
 }
 
-void wire_put_block_request_write(struct eggs_writer *w, const struct wire_block_request_write *v)
+void wire_put_write_order(struct eggs_writer *w, const struct wire_write_order *v)
 {
 	wire_put_block_facts(w, &v->facts);
 	eggs_put_int(w, v->expiry);
 	eggs_put_fixed(w, v->capability, 16);
 }
 
-void wire_put_block_request_read(struct eggs_writer *w, const struct wire_block_request_read *v)
+void wire_put_read_block(struct eggs_writer *w, const struct wire_read_block *v)
 {
 	eggs_put_int(w, v->disk_id);
 	eggs_put_int(w, v->block);
@@ -71,19 +71,12 @@ void wire_put_block_request_read(struct eggs_writer *w, const struct wire_block_
 	wire_put_option_u64(w, &v->checksum);
 }
 
-void wire_put_block_request_report(struct eggs_writer *w, const struct wire_block_request_report *v)
+void wire_put_report_block(struct eggs_writer *w, const struct wire_report_block *v)
 {
 	eggs_put_int(w, v->disk_id);
 	eggs_put_int(w, v->block);
 	eggs_put_int(w, v->file);
 	eggs_put_int(w, v->offset);
-}
-
-void wire_put_write_order(struct eggs_writer *w, const struct wire_write_order *v)
-{
-	wire_put_block_facts(w, &v->facts);
-	eggs_put_int(w, v->expiry);
-	eggs_put_fixed(w, v->capability, 16);
 }
 
 void wire_put_list_write_order(struct eggs_writer *w, const struct wire_list_write_order *v)
@@ -93,7 +86,7 @@ void wire_put_list_write_order(struct eggs_writer *w, const struct wire_list_wri
 		wire_put_write_order(w, &v->items[i]);
 }
 
-void wire_put_block_request_write_many(struct eggs_writer *w, const struct wire_block_request_write_many *v)
+void wire_put_write_blocks(struct eggs_writer *w, const struct wire_write_blocks *v)
 {
 	wire_put_list_write_order(w, &v->orders);
 }
@@ -113,7 +106,7 @@ void wire_put_list_block_range(struct eggs_writer *w, const struct wire_list_blo
 		wire_put_block_range(w, &v->items[i]);
 }
 
-void wire_put_block_request_read_many(struct eggs_writer *w, const struct wire_block_request_read_many *v)
+void wire_put_read_blocks(struct eggs_writer *w, const struct wire_read_blocks *v)
 {
 	eggs_put_int(w, v->disk_id);
 	wire_put_list_block_range(w, &v->ranges);
@@ -124,19 +117,19 @@ void wire_put_block_request(struct eggs_writer *w, const struct wire_block_reque
 	eggs_put_int(w, v->kind);
 	switch (v->kind) {
 	case wire_block_request_is_write:
-		wire_put_block_request_write(w, &v->write);
+		wire_put_write_order(w, &v->write);
 		break;
 	case wire_block_request_is_read:
-		wire_put_block_request_read(w, &v->read);
+		wire_put_read_block(w, &v->read);
 		break;
 	case wire_block_request_is_report:
-		wire_put_block_request_report(w, &v->report);
+		wire_put_report_block(w, &v->report);
 		break;
 	case wire_block_request_is_write_many:
-		wire_put_block_request_write_many(w, &v->write_many);
+		wire_put_write_blocks(w, &v->write_many);
 		break;
 	case wire_block_request_is_read_many:
-		wire_put_block_request_read_many(w, &v->read_many);
+		wire_put_read_blocks(w, &v->read_many);
 		break;
 	default:
 		w->bad = true;
@@ -240,13 +233,13 @@ void wire_put_shard_call(struct eggs_writer *w, const struct wire_shard_call *v)
 	wire_put_shard_request(w, &v->request);
 }
 
-void wire_put_shard_query_lookup(struct eggs_writer *w, const struct wire_shard_query_lookup *v)
+void wire_put_lookup_name(struct eggs_writer *w, const struct wire_lookup_name *v)
 {
 	eggs_put_int(w, v->dir);
 	eggs_put_bytes(w, v->name);
 }
 
-void wire_put_shard_query_stat(struct eggs_writer *w, const struct wire_shard_query_stat *v)
+void wire_put_stat_inode(struct eggs_writer *w, const struct wire_stat_inode *v)
 {
 	eggs_put_int(w, v->inode);
 }
@@ -271,19 +264,19 @@ void wire_put_option_directory_cursor(struct eggs_writer *w, const struct wire_o
 		wire_put_directory_cursor(w, &v->value);
 }
 
-void wire_put_shard_query_list(struct eggs_writer *w, const struct wire_shard_query_list *v)
+void wire_put_list_directory(struct eggs_writer *w, const struct wire_list_directory *v)
 {
 	eggs_put_int(w, v->dir);
 	wire_put_option_directory_cursor(w, &v->after);
 	eggs_put_int(w, v->limit);
 }
 
-void wire_put_shard_query_read_link(struct eggs_writer *w, const struct wire_shard_query_read_link *v)
+void wire_put_read_link(struct eggs_writer *w, const struct wire_read_link *v)
 {
 	eggs_put_int(w, v->inode);
 }
 
-void wire_put_shard_query_extents(struct eggs_writer *w, const struct wire_shard_query_extents *v)
+void wire_put_list_extents(struct eggs_writer *w, const struct wire_list_extents *v)
 {
 	eggs_put_int(w, v->file);
 	eggs_put_int(w, v->offset);
@@ -292,18 +285,18 @@ void wire_put_shard_query_extents(struct eggs_writer *w, const struct wire_shard
 	wire_put_option_u64(w, &v->version);
 }
 
-void wire_put_shard_query_directory(struct eggs_writer *w, const struct wire_shard_query_directory *v)
+void wire_put_describe_directory(struct eggs_writer *w, const struct wire_describe_directory *v)
 {
 	eggs_put_int(w, v->dir);
 }
 
-void wire_put_shard_query_get_xattr(struct eggs_writer *w, const struct wire_shard_query_get_xattr *v)
+void wire_put_get_xattr(struct eggs_writer *w, const struct wire_get_xattr *v)
 {
 	eggs_put_int(w, v->inode);
 	eggs_put_bytes(w, v->name);
 }
 
-void wire_put_shard_query_list_xattrs(struct eggs_writer *w, const struct wire_shard_query_list_xattrs *v)
+void wire_put_list_xattrs(struct eggs_writer *w, const struct wire_list_xattrs *v)
 {
 	eggs_put_int(w, v->inode);
 }
@@ -348,14 +341,14 @@ void wire_put_lock_range(struct eggs_writer *w, const struct wire_lock_range *v)
 	wire_put_lock_kind(w, &v->kind);
 }
 
-void wire_put_shard_query_test_lock(struct eggs_writer *w, const struct wire_shard_query_test_lock *v)
+void wire_put_test_lock(struct eggs_writer *w, const struct wire_test_lock *v)
 {
 	eggs_put_int(w, v->file);
 	eggs_put_int(w, v->client);
 	wire_put_lock_range(w, &v->wanted);
 }
 
-void wire_put_shard_query_forms(struct eggs_writer *w, const struct wire_shard_query_forms *v)
+void wire_put_get_forms(struct eggs_writer *w, const struct wire_get_forms *v)
 {
 	eggs_put_int(w, v->dir);
 }
@@ -365,34 +358,34 @@ void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *
 	eggs_put_int(w, v->kind);
 	switch (v->kind) {
 	case wire_shard_query_is_lookup:
-		wire_put_shard_query_lookup(w, &v->lookup);
+		wire_put_lookup_name(w, &v->lookup);
 		break;
 	case wire_shard_query_is_stat:
-		wire_put_shard_query_stat(w, &v->stat);
+		wire_put_stat_inode(w, &v->stat);
 		break;
 	case wire_shard_query_is_list:
-		wire_put_shard_query_list(w, &v->list);
+		wire_put_list_directory(w, &v->list);
 		break;
 	case wire_shard_query_is_read_link:
-		wire_put_shard_query_read_link(w, &v->read_link);
+		wire_put_read_link(w, &v->read_link);
 		break;
 	case wire_shard_query_is_extents:
-		wire_put_shard_query_extents(w, &v->extents);
+		wire_put_list_extents(w, &v->extents);
 		break;
 	case wire_shard_query_is_directory:
-		wire_put_shard_query_directory(w, &v->directory);
+		wire_put_describe_directory(w, &v->directory);
 		break;
 	case wire_shard_query_is_get_xattr:
-		wire_put_shard_query_get_xattr(w, &v->get_xattr);
+		wire_put_get_xattr(w, &v->get_xattr);
 		break;
 	case wire_shard_query_is_list_xattrs:
-		wire_put_shard_query_list_xattrs(w, &v->list_xattrs);
+		wire_put_list_xattrs(w, &v->list_xattrs);
 		break;
 	case wire_shard_query_is_test_lock:
-		wire_put_shard_query_test_lock(w, &v->test_lock);
+		wire_put_test_lock(w, &v->test_lock);
 		break;
 	case wire_shard_query_is_forms:
-		wire_put_shard_query_forms(w, &v->forms);
+		wire_put_get_forms(w, &v->forms);
 		break;
 	default:
 		w->bad = true;
@@ -1346,12 +1339,12 @@ void wire_get_registry_reply(struct eggs_reader *r, struct wire_registry_reply *
 	}
 }
 
-void wire_get_block_reply_written(struct eggs_reader *r, struct wire_block_reply_written *v)
+void wire_get_block_written(struct eggs_reader *r, struct wire_block_written *v)
 {
 	v->proof = eggs_get_fixed(r, 16);
 }
 
-void wire_get_block_reply_pages(struct eggs_reader *r, struct wire_block_reply_pages *v)
+void wire_get_page_checksums(struct eggs_reader *r, struct wire_page_checksums *v)
 {
 	wire_get_list_u64(r, &v->checksums);
 }
@@ -1361,10 +1354,10 @@ void wire_get_block_reply(struct eggs_reader *r, struct wire_block_reply *v)
 	v->kind = eggs_get_int(r, 32);
 	switch (v->kind) {
 	case wire_block_reply_is_written:
-		wire_get_block_reply_written(r, &v->written);
+		wire_get_block_written(r, &v->written);
 		break;
 	case wire_block_reply_is_pages:
-		wire_get_block_reply_pages(r, &v->pages);
+		wire_get_page_checksums(r, &v->pages);
 		break;
 	default:
 		eggs_reader_fail(r);
@@ -1420,7 +1413,7 @@ void wire_get_list_list_entry(struct eggs_reader *r, struct eggs_list *v)
 	v->items.end = r->at;
 }
 
-void wire_get_shard_reply_listing(struct eggs_reader *r, struct wire_shard_reply_listing *v)
+void wire_get_listing_page(struct eggs_reader *r, struct wire_listing_page *v)
 {
 	wire_get_list_list_entry(r, &v->entries);
 	v->more = eggs_get_bool(r);
@@ -1537,7 +1530,7 @@ void wire_get_content_stamp(struct eggs_reader *r, struct wire_content_stamp *v)
 	v->size = eggs_get_int(r, 64);
 }
 
-void wire_get_shard_reply_extents(struct eggs_reader *r, struct wire_shard_reply_extents *v)
+void wire_get_extent_page(struct eggs_reader *r, struct wire_extent_page *v)
 {
 	wire_get_list_extent(r, &v->extents);
 	v->more = eggs_get_bool(r);
@@ -1995,13 +1988,13 @@ void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
 		wire_get_attributes(r, &v->attributes);
 		break;
 	case wire_shard_reply_is_listing:
-		wire_get_shard_reply_listing(r, &v->listing);
+		wire_get_listing_page(r, &v->listing);
 		break;
 	case wire_shard_reply_is_target:
 		v->target = eggs_get_bytes(r);
 		break;
 	case wire_shard_reply_is_extents:
-		wire_get_shard_reply_extents(r, &v->extents);
+		wire_get_extent_page(r, &v->extents);
 		break;
 	case wire_shard_reply_is_directory:
 		wire_get_directory_info(r, &v->directory);

@@ -137,30 +137,6 @@ struct wire_block_facts {
 };
 void wire_put_block_facts(struct eggs_writer *w, const struct wire_block_facts *v);
 
-struct wire_block_request_write {
-	struct wire_block_facts facts;
-	u64 expiry;
-	const u8 *capability;
-};
-void wire_put_block_request_write(struct eggs_writer *w, const struct wire_block_request_write *v);
-
-struct wire_block_request_read {
-	u64 disk_id;
-	u64 block;
-	u32 page;
-	u32 pages;
-	struct wire_option_u64 checksum;
-};
-void wire_put_block_request_read(struct eggs_writer *w, const struct wire_block_request_read *v);
-
-struct wire_block_request_report {
-	u64 disk_id;
-	u64 block;
-	u64 file;
-	u64 offset;
-};
-void wire_put_block_request_report(struct eggs_writer *w, const struct wire_block_request_report *v);
-
 struct wire_write_order {
 	struct wire_block_facts facts;
 	u64 expiry;
@@ -168,16 +144,33 @@ struct wire_write_order {
 };
 void wire_put_write_order(struct eggs_writer *w, const struct wire_write_order *v);
 
+struct wire_read_block {
+	u64 disk_id;
+	u64 block;
+	u32 page;
+	u32 pages;
+	struct wire_option_u64 checksum;
+};
+void wire_put_read_block(struct eggs_writer *w, const struct wire_read_block *v);
+
+struct wire_report_block {
+	u64 disk_id;
+	u64 block;
+	u64 file;
+	u64 offset;
+};
+void wire_put_report_block(struct eggs_writer *w, const struct wire_report_block *v);
+
 struct wire_list_write_order {
 	const struct wire_write_order *items;
 	u32 count;
 };
 void wire_put_list_write_order(struct eggs_writer *w, const struct wire_list_write_order *v);
 
-struct wire_block_request_write_many {
+struct wire_write_blocks {
 	struct wire_list_write_order orders;
 };
-void wire_put_block_request_write_many(struct eggs_writer *w, const struct wire_block_request_write_many *v);
+void wire_put_write_blocks(struct eggs_writer *w, const struct wire_write_blocks *v);
 
 struct wire_block_range {
 	u64 block;
@@ -193,11 +186,11 @@ struct wire_list_block_range {
 };
 void wire_put_list_block_range(struct eggs_writer *w, const struct wire_list_block_range *v);
 
-struct wire_block_request_read_many {
+struct wire_read_blocks {
 	u64 disk_id;
 	struct wire_list_block_range ranges;
 };
-void wire_put_block_request_read_many(struct eggs_writer *w, const struct wire_block_request_read_many *v);
+void wire_put_read_blocks(struct eggs_writer *w, const struct wire_read_blocks *v);
 
 enum {
 	wire_block_request_is_write = 0,
@@ -218,11 +211,11 @@ enum {
 struct wire_block_request {
 	u32 kind;
 	union {
-		struct wire_block_request_write write;
-		struct wire_block_request_read read;
-		struct wire_block_request_report report;
-		struct wire_block_request_write_many write_many;
-		struct wire_block_request_read_many read_many;
+		struct wire_write_order write;
+		struct wire_read_block read;
+		struct wire_report_block report;
+		struct wire_write_blocks write_many;
+		struct wire_read_blocks read_many;
 	};
 };
 void wire_put_block_request(struct eggs_writer *w, const struct wire_block_request *v);
@@ -319,16 +312,16 @@ struct wire_shard_call {
 };
 void wire_put_shard_call(struct eggs_writer *w, const struct wire_shard_call *v);
 
-struct wire_shard_query_lookup {
+struct wire_lookup_name {
 	u64 dir;
 	struct eggs_bytes name;
 };
-void wire_put_shard_query_lookup(struct eggs_writer *w, const struct wire_shard_query_lookup *v);
+void wire_put_lookup_name(struct eggs_writer *w, const struct wire_lookup_name *v);
 
-struct wire_shard_query_stat {
+struct wire_stat_inode {
 	u64 inode;
 };
-void wire_put_shard_query_stat(struct eggs_writer *w, const struct wire_shard_query_stat *v);
+void wire_put_stat_inode(struct eggs_writer *w, const struct wire_stat_inode *v);
 
 struct wire_option_bytes {
 	bool is_some;
@@ -348,42 +341,42 @@ struct wire_option_directory_cursor {
 };
 void wire_put_option_directory_cursor(struct eggs_writer *w, const struct wire_option_directory_cursor *v);
 
-struct wire_shard_query_list {
+struct wire_list_directory {
 	u64 dir;
 	struct wire_option_directory_cursor after;
 	u32 limit;
 };
-void wire_put_shard_query_list(struct eggs_writer *w, const struct wire_shard_query_list *v);
+void wire_put_list_directory(struct eggs_writer *w, const struct wire_list_directory *v);
 
-struct wire_shard_query_read_link {
+struct wire_read_link {
 	u64 inode;
 };
-void wire_put_shard_query_read_link(struct eggs_writer *w, const struct wire_shard_query_read_link *v);
+void wire_put_read_link(struct eggs_writer *w, const struct wire_read_link *v);
 
-struct wire_shard_query_extents {
+struct wire_list_extents {
 	u64 file;
 	u64 offset;
 	u32 limit;
 	struct wire_option_u64 cookie;
 	struct wire_option_u64 version;
 };
-void wire_put_shard_query_extents(struct eggs_writer *w, const struct wire_shard_query_extents *v);
+void wire_put_list_extents(struct eggs_writer *w, const struct wire_list_extents *v);
 
-struct wire_shard_query_directory {
+struct wire_describe_directory {
 	u64 dir;
 };
-void wire_put_shard_query_directory(struct eggs_writer *w, const struct wire_shard_query_directory *v);
+void wire_put_describe_directory(struct eggs_writer *w, const struct wire_describe_directory *v);
 
-struct wire_shard_query_get_xattr {
+struct wire_get_xattr {
 	u64 inode;
 	struct eggs_bytes name;
 };
-void wire_put_shard_query_get_xattr(struct eggs_writer *w, const struct wire_shard_query_get_xattr *v);
+void wire_put_get_xattr(struct eggs_writer *w, const struct wire_get_xattr *v);
 
-struct wire_shard_query_list_xattrs {
+struct wire_list_xattrs {
 	u64 inode;
 };
-void wire_put_shard_query_list_xattrs(struct eggs_writer *w, const struct wire_shard_query_list_xattrs *v);
+void wire_put_list_xattrs(struct eggs_writer *w, const struct wire_list_xattrs *v);
 
 enum {
 	wire_lock_space_is_flock = 0,
@@ -416,17 +409,17 @@ struct wire_lock_range {
 };
 void wire_put_lock_range(struct eggs_writer *w, const struct wire_lock_range *v);
 
-struct wire_shard_query_test_lock {
+struct wire_test_lock {
 	u64 file;
 	u64 client;
 	struct wire_lock_range wanted;
 };
-void wire_put_shard_query_test_lock(struct eggs_writer *w, const struct wire_shard_query_test_lock *v);
+void wire_put_test_lock(struct eggs_writer *w, const struct wire_test_lock *v);
 
-struct wire_shard_query_forms {
+struct wire_get_forms {
 	u64 dir;
 };
-void wire_put_shard_query_forms(struct eggs_writer *w, const struct wire_shard_query_forms *v);
+void wire_put_get_forms(struct eggs_writer *w, const struct wire_get_forms *v);
 
 enum {
 	wire_shard_query_is_lookup = 0,
@@ -474,16 +467,16 @@ enum {
 struct wire_shard_query {
 	u32 kind;
 	union {
-		struct wire_shard_query_lookup lookup;
-		struct wire_shard_query_stat stat;
-		struct wire_shard_query_list list;
-		struct wire_shard_query_read_link read_link;
-		struct wire_shard_query_extents extents;
-		struct wire_shard_query_directory directory;
-		struct wire_shard_query_get_xattr get_xattr;
-		struct wire_shard_query_list_xattrs list_xattrs;
-		struct wire_shard_query_test_lock test_lock;
-		struct wire_shard_query_forms forms;
+		struct wire_lookup_name lookup;
+		struct wire_stat_inode stat;
+		struct wire_list_directory list;
+		struct wire_read_link read_link;
+		struct wire_list_extents extents;
+		struct wire_describe_directory directory;
+		struct wire_get_xattr get_xattr;
+		struct wire_list_xattrs list_xattrs;
+		struct wire_test_lock test_lock;
+		struct wire_get_forms forms;
 	};
 };
 void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *v);
@@ -1386,15 +1379,15 @@ struct wire_registry_reply {
 };
 void wire_get_registry_reply(struct eggs_reader *r, struct wire_registry_reply *v);
 
-struct wire_block_reply_written {
+struct wire_block_written {
 	const u8 *proof;
 };
-void wire_get_block_reply_written(struct eggs_reader *r, struct wire_block_reply_written *v);
+void wire_get_block_written(struct eggs_reader *r, struct wire_block_written *v);
 
-struct wire_block_reply_pages {
+struct wire_page_checksums {
 	struct eggs_list checksums;
 };
-void wire_get_block_reply_pages(struct eggs_reader *r, struct wire_block_reply_pages *v);
+void wire_get_page_checksums(struct eggs_reader *r, struct wire_page_checksums *v);
 
 enum {
 	wire_block_reply_is_written = 0,
@@ -1413,8 +1406,8 @@ enum {
 struct wire_block_reply {
 	u32 kind;
 	union {
-		struct wire_block_reply_written written;
-		struct wire_block_reply_pages pages;
+		struct wire_block_written written;
+		struct wire_page_checksums pages;
 	};
 };
 void wire_get_block_reply(struct eggs_reader *r, struct wire_block_reply *v);
@@ -1457,11 +1450,11 @@ struct wire_list_entry {
 void wire_get_list_entry(struct eggs_reader *r, struct wire_list_entry *v);
 void wire_get_list_list_entry(struct eggs_reader *r, struct eggs_list *v);
 
-struct wire_shard_reply_listing {
+struct wire_listing_page {
 	struct eggs_list entries;
 	bool more;
 };
-void wire_get_shard_reply_listing(struct eggs_reader *r, struct wire_shard_reply_listing *v);
+void wire_get_listing_page(struct eggs_reader *r, struct wire_listing_page *v);
 void wire_get_scheme(struct eggs_reader *r, struct wire_scheme *v);
 void wire_get_extent_layout(struct eggs_reader *r, struct wire_extent_layout *v);
 
@@ -1530,12 +1523,12 @@ void wire_get_extent(struct eggs_reader *r, struct wire_extent *v);
 void wire_get_list_extent(struct eggs_reader *r, struct eggs_list *v);
 void wire_get_content_stamp(struct eggs_reader *r, struct wire_content_stamp *v);
 
-struct wire_shard_reply_extents {
+struct wire_extent_page {
 	struct eggs_list extents;
 	bool more;
 	struct wire_content_stamp content;
 };
-void wire_get_shard_reply_extents(struct eggs_reader *r, struct wire_shard_reply_extents *v);
+void wire_get_extent_page(struct eggs_reader *r, struct wire_extent_page *v);
 void wire_get_option_u32(struct eggs_reader *r, struct wire_option_u32 *v);
 
 struct wire_retention_policy {
@@ -1870,9 +1863,9 @@ struct wire_shard_reply {
 	union {
 		struct wire_dentry dentry;
 		struct wire_attributes attributes;
-		struct wire_shard_reply_listing listing;
+		struct wire_listing_page listing;
 		struct eggs_bytes target;
-		struct wire_shard_reply_extents extents;
+		struct wire_extent_page extents;
 		struct wire_directory_info directory;
 		struct eggs_list placed;
 		struct wire_new_dentry published;
