@@ -1,4 +1,5 @@
 //! Sends queries and changes to a shard until it decides.
+
 use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, Deadline, GroupCall, GroupError, ReplicaChoice, extract_reply};
@@ -142,7 +143,8 @@ impl ShardClient {
                 if let Some(under_way) = &under_way {
                     id.client = under_way.client;
                 }
-                let place = (change.footprint().subject).and_then(|file| self.place_of(file));
+                let places = self.places.as_ref();
+                let place = places.and_then(|it| it.get(change.footprint().subject?));
                 let call_with = |urgency| {
                     let request = ShardRequest::Change {
                         id,

@@ -25,3 +25,12 @@ eggscli cp -r /own /again
 chmod 600 "$M/own/file"
 eggscli cp -r /own /again
 has_mode "$M/again/file" 600
+
+# Those who have filled the cluster must not decide where files of this machine go.
+mkdir -p nested/dir elsewhere
+echo c >nested/dir/file
+eggscli put -r nested /nested
+mkdir fetched
+ln -s ../elsewhere fetched/dir
+exits 3 '' eggscli get -r /nested fetched
+test ! -e elsewhere/file
