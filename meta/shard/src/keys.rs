@@ -18,8 +18,8 @@
 //! | trees | directory | [`TreeRecord`](crate::state::TreeRecord); none if all is 0 |
 //! | tree_children | directory, child | [`TreeChild`](crate::state::TreeChild) |
 //! | tree_dirty | directory | [`TreeDirty`](crate::state::TreeDirty) |
-//! | tree_wanted | directory, file | empty |
-//! | sharers | group, file, offset | empty |
+//! | tree_wanted | directory, file | since when the directory waits |
+//! | sharers | group, file, offset | 1 if the next version counts the extent |
 //! | references | file, reference | [`ReferenceRecord`](crate::records::ReferenceRecord) |
 //! | references_dirty | file of another shard, reference | the same, to be reported |
 //! | locks | bucket | [`LockBucket`](crate::records::LockBucket) |

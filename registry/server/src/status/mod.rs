@@ -156,7 +156,7 @@ impl AppliedState {
                     false => Severity::Down,
                 },
                 what: "the registry has no leader".into(),
-                affects: "changes of the cluster map wait; an election takes about 3 s".into(),
+                affects: "changes of the cluster map wait; an election takes only seconds".into(),
                 remedy: Remedy::RestoreQuorum(
                     replicas.map_or(vec![self.node], |it| it.replicas.clone()),
                 ),

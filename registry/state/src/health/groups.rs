@@ -118,7 +118,7 @@ fn group_finding(
             "GROUP_WITHOUT_LEADER",
             format!("{number} without a leader: {names}"),
             format!(
-                "{}; an election takes about 3 s",
+                "{}; an election takes only seconds",
                 blocked_operations(groups)
             ),
         ),
