@@ -1,5 +1,5 @@
 apiVersion: v2
 name: eggsfs-csi
 description: Volumes on an EggsFS cluster. See docs/use/kubernetes.md.
-version: 0.3.0
+version: 0.4.0
 kubeVersion: ">=1.28.0-0"

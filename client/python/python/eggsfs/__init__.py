@@ -14,4 +14,4 @@ from ._snapshots import Snapshot
 from ._writers import FileWriter, TextWriter
 
 __all__ = ["DirEntry", "FileReader", "FileSystem", "FileWriter", "Snapshot", "TextReader", "TextWriter", "connect"]
-__version__ = "0.3.0"
+__version__ = "0.4.0"
