@@ -45,7 +45,7 @@ pub struct Args {
     /// Time between rebalancing rounds. Allow at least 6m, so that the old copies of moved blocks
     /// are erased before the next round
     #[arg(long, value_name = "DURATION", default_value = "10m")]
-    #[arg(value_parser = parse_within(parse_duration, "1s"..="30d"))]
+    #[arg(env = "EGGS_BALANCE_EVERY", value_parser = parse_within(parse_duration, "1s"..="30d"))]
     pub balance_every: Duration,
     /// Time between polls for the damaged blocks that block servers have reported
     #[arg(long, value_name = "DURATION", default_value = "5s")]

@@ -37,6 +37,8 @@ pub(crate) struct WorkControl {
     gives_way: watch::Sender<bool>,
     /// Work that the last round could not do. It counts as left.
     pub(crate) stuck: Cell<u64>,
+    /// The bytes of the files that still have to enter a new index. They count as left.
+    pub(crate) unindexed: Cell<u64>,
     bytes: Cell<u64>,
     /// See [`eggs_proto::work::WorkProgress::left`].
     pub(crate) left: Cell<u64>,
@@ -52,6 +54,7 @@ impl WorkControl {
             paused: watch::Sender::new(true),
             gives_way: watch::Sender::new(false),
             stuck: Cell::default(),
+            unindexed: Cell::default(),
             bytes: Cell::default(),
             left: Cell::default(),
             history: RefCell::default(),
@@ -78,6 +81,12 @@ impl WorkControl {
     /// Notes that so much less is left.
     pub(crate) fn record_progress(&self, done: u64) {
         self.left.set(self.left.get().saturating_sub(done));
+    }
+
+    /// What operators see as left.
+    pub(crate) fn total_left(&self) -> u64 {
+        let parts = [&self.left, &self.stuck, &self.unindexed];
+        parts.iter().fold(0, |sum, it| sum.saturating_add(it.get()))
     }
 
     pub(crate) fn is_paused(&self) -> bool {
@@ -135,7 +144,7 @@ impl WorkControls {
                 let sample = WorkSample {
                     at: began.elapsed(),
                     bytes: work.bytes.get(),
-                    left: work.left.get().saturating_add(work.stuck.get()),
+                    left: work.total_left(),
                 };
                 let progress = work.history.borrow_mut().add_sample(sample);
                 metrics.record_progress(kind, &progress);

@@ -219,6 +219,7 @@ impl TestCluster {
             sum.files += usage.files;
             sum.directories += usage.directories;
             sum.transients += usage.transients;
+            sum.physical_bytes += usage.physical_bytes;
             sum.garbage_blocks += usage.garbage_blocks;
         }
         sum

@@ -27,6 +27,7 @@ use crate::quiet::QuietAnswers;
 use crate::repairer::AgeingCluster;
 use crate::shard_reader::read_usages;
 use crate::stats::RepairStats;
+use search::ShardSize;
 
 /// A shorter round is simply repeated after a restart.
 const SAVE_AFTER: Duration = Duration::from_secs(10);
@@ -74,14 +75,17 @@ impl<'a, C: AgeingCluster> AgeingRound<'a, C> {
             self.now = map.time;
         }
         let first = position.load();
-        let (usages, counts) = self.read_usages(known).await;
+        let (mut usages, counts) = self.read_usages(known).await;
         // Another collector settles the queues of such a shard, so this one misses what they get.
         memory.retain(|shard, _| cluster.is_mine(*shard));
-        for (shard, usage) in usages {
+        usages.retain(|shard, usage| {
             let has_work = counts.age_policies > 0 && usage.physical_bytes > 0;
-            if !has_work || usize::from(shard.0) < first || !cluster.is_mine(shard) {
-                continue;
-            }
+            has_work && usize::from(shard.0) >= first && cluster.is_mine(*shard)
+        });
+        let all_bytes = usages.values().map(|usage| usage.physical_bytes);
+        let mut later_bytes = all_bytes.fold(0, u64::saturating_add);
+        for (shard, usage) in usages {
+            later_bytes = later_bytes.saturating_sub(usage.physical_bytes);
             let facts = ExpiryFacts {
                 now: usage.now,
                 versions: usage.changed.0.cast_unsigned(),
@@ -92,13 +96,20 @@ impl<'a, C: AgeingCluster> AgeingRound<'a, C> {
                 has_news: true,
             };
             let index = memory.entry(shard).or_default();
-            let result = self.visit_shard(shard, facts, index).await;
+            let size = ShardSize {
+                files: usage.files,
+                bytes: usage.physical_bytes,
+                later_bytes,
+            };
+            let result = self.visit_shard(shard, size, facts, index).await;
+            (self.work.unindexed).update(|left| left.min(later_bytes));
             self.record_result(shard, result);
             if began.elapsed() > SAVE_AFTER {
                 position.save(usize::from(shard.0) + 1);
             }
         }
         position.save(0);
+        self.work.unindexed.set(0);
         // A part of a round does not know of the rest.
         self.work.stuck.update(|old| {
             if first == 0 {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use eggs_client::{ClientError, shard_reply};
 use eggs_proto::shard::{
-    FillFlashQueues, GetUsage, JobProgress, ListFlashQueue, QueueSelection, QueuedFile,
-    SETTLED_ROWS_MAX, SettleFlashQueues,
+    FILLED_FILES_MAX, FillFlashQueues, GetUsage, JobProgress, ListFlashQueue, QueueSelection,
+    QueuedFile, SETTLED_ROWS_MAX, SettleFlashQueues,
 };
 use eggs_proto::{AgePolicy, COLLECTION_QUEUES, FileTime, InodeId, Refusal, ShardId};
 
@@ -18,6 +18,16 @@ use crate::shard_reader::InodeList;
 const DIRECTORIES_PAGE: u32 = SETTLED_ROWS_MAX as u32;
 /// Files in the first query for a queue. Usually the first one is not due, and ends the search.
 const FIRST_FILES_PAGE: u32 = 8;
+
+/// How much a shard has to index, for the report of progress.
+#[derive(Clone, Copy)]
+pub(super) struct ShardSize {
+    pub(super) files: u64,
+    /// On disks, with parity.
+    pub(super) bytes: u64,
+    /// The same for the shards that the round visits afterwards.
+    pub(super) later_bytes: u64,
+}
 
 /// The state of the search in one shard.
 struct ShardSearch<'a> {
@@ -35,6 +45,7 @@ impl<C: AgeingCluster> AgeingRound<'_, C> {
     pub(super) async fn visit_shard(
         &mut self,
         shard: ShardId,
+        size: ShardSize,
         facts: ExpiryFacts,
         index: &mut ExpiryIndex,
     ) -> Result<(), ClientError> {
@@ -51,7 +62,7 @@ impl<C: AgeingCluster> AgeingRound<'_, C> {
             settled: Vec::new(),
         };
         if self.cluster.map().level.permits(&COLLECTION_QUEUES) {
-            self.fill_queues(shard).await?;
+            self.fill_queues(shard, size).await?;
             search.seen = Some(self.cluster.query(shard, GetUsage).await?.changed);
             self.settle_grown_queues(&mut search, wanted).await?;
         }
@@ -79,16 +90,25 @@ impl<C: AgeingCluster> AgeingRound<'_, C> {
     }
 
     /// Has the shard make its queues, unless it has them.
-    async fn fill_queues(&self, shard: ShardId) -> Result<(), ClientError> {
+    async fn fill_queues(&self, shard: ShardId, size: ShardSize) -> Result<(), ClientError> {
         let mut probe = InodeList::FlashQueues(QueueSelection::Grown).pages(shard, 1);
         match probe.read_next(self.cluster).await {
             Err(ClientError::Refused(Refusal::NotFound)) => {}
             listed => return listed.map(drop),
         }
+        // The shards get their queues in order, so the later ones have none either. After a restart,
+        // the estimate for this shard begins anew, although the shard continues.
+        let steps = size.files.div_ceil(FILLED_FILES_MAX as u64).max(1);
+        let mut left = size.bytes;
         loop {
+            (self.work.unindexed).set(size.later_bytes.saturating_add(left));
             let reply = (self.cluster.change_shard(shard, FillFlashQueues.into())).await?;
             let progress: JobProgress = shard_reply(shard, reply)?;
+            let done = left.min(size.bytes / steps);
+            self.work.count_bytes(done);
+            left -= done;
             if progress.finished {
+                tracing::info!(%shard, files = size.files, "indexed the files of a shard by age");
                 return Ok(());
             }
         }

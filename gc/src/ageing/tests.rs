@@ -1,12 +1,13 @@
 //! Ageing on a cluster in memory. Its disks 1 to 4 are flash, and 5 to 8 are hard disks.
 
 use std::cell::RefCell;
+use std::rc::Rc;
 
 use eggs_client::ClientError;
 use eggs_client::maintenance::Repaired;
 use eggs_proto::shard::{
-    DirectoryCursor, GetUsage, ListDirectory, ListFlashQueue, QueuedFile, SetPolicy,
-    SettleFlashQueues, ShardChange, ShardQuery, ShardReply, WatchFiles,
+    DirectoryCursor, FILLED_FILES_MAX, GetUsage, ListDirectory, ListFlashQueue, QueuedFile,
+    SetPolicy, SettleFlashQueues, ShardChange, ShardQuery, ShardReply, WatchFiles,
 };
 use eggs_proto::{
     AgePolicy, Attributes, DiskId, DiskState, Extent, FeatureLevel, InodeId, LevelRange, Policy,
@@ -21,7 +22,7 @@ use crate::quiet::QuietAnswers;
 use crate::repair_tests::run;
 use crate::repairer::{AgeingCluster, RepairCluster as _};
 use crate::shard_reader::{ShardReader as _, extent_at};
-use crate::testing::{ROOT, TestCluster};
+use crate::testing::{Deed, ROOT, TestCluster};
 
 const HOUR_MS: u64 = 3_600_000;
 const FIRST_HDD: DiskId = DiskId(5);
@@ -101,6 +102,34 @@ impl AgeingSite {
         );
         let (memory, known) = (&mut self.memory.borrow_mut(), &mut QuietAnswers::default());
         run(AgeingRound::new(cluster, &work).move_due_files(&position, memory, known)).0
+    }
+
+    /// Runs the first round of a new collector, whose changes fail after so many. Returns the values
+    /// that it has reported as left, in order.
+    fn watch_progress(&self, changes_max: u64) -> Vec<u64> {
+        let (cluster, folder) = (&self.cluster, tempfile::tempdir().unwrap());
+        let (work, seen) = (
+            Rc::new(WorkControl::new(0)),
+            Rc::new(RefCell::new(Vec::new())),
+        );
+        let (changes, queries) = (cluster.changes.get(), cluster.queries.get());
+        let watch = |number| -> (u64, Deed) {
+            let (work, seen) = (work.clone(), seen.clone());
+            let deed = move |cluster: &TestCluster| {
+                (cluster.is_full).set(cluster.changes.get() - changes >= changes_max);
+                seen.borrow_mut().push(work.total_left());
+            };
+            (changes + queries + number, Box::new(deed))
+        };
+        cluster.meanwhile.replace((0..1000).map(watch).collect());
+        let position = PositionFile::new(folder.path(), "ageing");
+        let (memory, known) = (&mut AgeingMemory::default(), &mut QuietAnswers::default());
+        run(AgeingRound::new(cluster, &work).move_due_files(&position, memory, known));
+        cluster.meanwhile.take();
+        let mut seen = seen.take();
+        seen.push(work.total_left());
+        seen.dedup();
+        seen
     }
 
     /// Runs a round. Returns its rows, its changes, and its queries besides those for the counters.
@@ -281,5 +310,40 @@ fn a_file_that_arrives_at_any_moment_of_a_round_is_not_forgotten() {
             site.is_on_hdd(cluster.lookup(ROOT, "late").unwrap()),
             "{moment}"
         );
+    }
+}
+
+#[test]
+fn indexing_reports_progress_and_continues_after_an_interruption() {
+    let site = AgeingSite::new();
+    let dirs = [(1, 3), (2, 1)].map(|(shard, steps)| {
+        let dir = site.cluster.mkdir(ROOT, &format!("dir{shard}"), shard);
+        let files = site.write_files(dir, "file", steps * FILLED_FILES_MAX as u64);
+        (dir, files.len())
+    });
+    site.set_age(ROOT, Some(HOUR_MS));
+    let quarter = site.cluster.usage().physical_bytes / 4;
+    let watch = |changes_max| {
+        Vec::from_iter(
+            site.watch_progress(changes_max)
+                .iter()
+                .map(|it| it / quarter),
+        )
+    };
+    assert_eq!(
+        watch(2),
+        [0, 4, 3, 2, 1, 0],
+        "the third step and the other shard fail"
+    );
+    assert_eq!(
+        watch(u64::MAX),
+        [0, 4, 1, 0],
+        "the first shard needs only its third step"
+    );
+
+    for (dir, count) in dirs {
+        let (after, limit) = (None, u32::MAX);
+        let queue = run((site.cluster).query(dir.shard(), ListFlashQueue { dir, after, limit }));
+        assert_eq!(queue.unwrap().files.len(), count);
     }
 }

@@ -11,6 +11,8 @@ use crate::{AgePolicy, Attributes, Feature, FileTime, InodeId, InodeKind, Time};
 
 /// Most directories, and most files, in one [`SettleFlashQueues`].
 pub const SETTLED_ROWS_MAX: usize = 1024;
+/// Most files that one [`FillFlashQueues`] reads.
+pub const FILLED_FILES_MAX: usize = 1024;
 
 /// A file that may have blocks on flash. A queue has the order of this type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

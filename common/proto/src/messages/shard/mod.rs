@@ -47,8 +47,8 @@ pub use draft::{
     DraftEnding, DraftTerms, EndDraft, Recall, RecallId, RecallRequest, RenewDraft, SaveDraft,
 };
 pub use flash_queue::{
-    FillFlashQueues, FlashQueuePage, QueueSelection, QueuedFile, SETTLED_ROWS_MAX,
-    SettleFlashQueues,
+    FILLED_FILES_MAX, FillFlashQueues, FlashQueuePage, QueueSelection, QueuedFile,
+    SETTLED_ROWS_MAX, SettleFlashQueues,
 };
 pub use footprint::{Alteration, ChangeFootprint, ChangeInput, Touched};
 pub use lease::{

@@ -1,13 +1,13 @@
 //! Fills the flash queues of a shard. A repeat continues, or succeeds without effect.
 
-use eggs_proto::shard::{FillFlashQueues, JobProgress};
+use eggs_proto::shard::{FILLED_FILES_MAX, FillFlashQueues, JobProgress};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
 use crate::state::ShardState;
 
 /// Most files that one request reads.
-const FILES_MAX: usize = if cfg!(test) { 2 } else { 1024 };
+const FILES_MAX: usize = if cfg!(test) { 2 } else { FILLED_FILES_MAX };
 
 impl Operation for FillFlashQueues {
     type Decision = ();
