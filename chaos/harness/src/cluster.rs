@@ -34,10 +34,8 @@ pub struct ClusterOptions<'a> {
     pub small_disks: &'a [(&'a str, u32)],
     /// An empty directory for the data of all processes, on another file system.
     pub data: Option<&'a Path>,
-    /// Seconds between two checks of metadata state. `None` means the default.
-    pub check_seconds: Option<u32>,
-    /// Whether the block servers get `--clear-content`.
-    pub clear_content: bool,
+    /// Environment variables for all processes, which set options such as `EGGS_CHECK_EVERY`.
+    pub variables: &'a [(&'static str, &'static str)],
 }
 
 impl ClusterOptions<'_> {
@@ -77,8 +75,7 @@ pub struct TestCluster {
     http_port: u16,
     args: Vec<String>,
     small_disks: Vec<SmallDisk>,
-    check_seconds: Option<u32>,
-    clear_content: bool,
+    variables: Vec<(&'static str, &'static str)>,
 }
 
 impl TestCluster {
@@ -130,8 +127,7 @@ impl TestCluster {
             registry_port,
             http_port,
             args,
-            check_seconds: options.check_seconds,
-            clear_content: options.clear_content,
+            variables: options.variables.to_vec(),
         })
     }
 
@@ -143,13 +139,8 @@ impl TestCluster {
             .arg(self.dir())
             .arg(format!("--registry-port={}", self.registry_port))
             .arg(format!("--http-port={}", self.http_port))
-            .args(&self.args);
-        if let Some(seconds) = self.check_seconds {
-            command.env("EGGS_CHECK_EVERY", format!("{seconds}s"));
-        }
-        if self.clear_content {
-            command.env("EGGS_CLEAR_CONTENT", "true");
-        }
+            .args(&self.args)
+            .envs(self.variables.iter().copied());
         command
     }
 

@@ -26,7 +26,7 @@ const CONTENT: SeededContent = SeededContent {
 #[test]
 fn a_restricted_client_reaches_only_its_directories() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions {
-        clear_content: true,
+        variables: &[("EGGS_CLEAR_CONTENT", "true")],
         ..ClusterOptions::default()
     })?;
     for dir in ["team/a", "team/b", "ref", "payroll"] {

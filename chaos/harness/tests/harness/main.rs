@@ -60,6 +60,7 @@ mod rebuilds_itself;
 mod reference_pages;
 mod refuses_bad_input;
 mod refuses_bad_requests;
+mod release_upgrade;
 mod repairs_itself;
 mod repairs_silent_disk;
 mod replica_differs;

@@ -37,8 +37,8 @@ const HANDED_OVER_MIN: usize = 16;
 type ShardLeaders = BTreeMap<u8, (String, u64)>;
 
 /// A cluster whose servers are replaced one by one.
-struct RollingCluster {
-    cluster: TestCluster,
+pub struct RollingCluster {
+    pub cluster: TestCluster,
     programs: ProgramFolder,
 }
 
@@ -192,16 +192,21 @@ impl RollingCluster {
 
 impl RollingCluster {
     fn start(programs_of: &Path) -> Result<Self> {
+        let options = ClusterOptions {
+            args: &["--failure-domains=4", "--hdd-per-domain=0"],
+            ..ClusterOptions::default()
+        };
+        Self::start_with(programs_of, options)
+    }
+
+    /// The cluster needs four failure domains, so that it can write while one of them restarts.
+    pub fn start_with(programs_of: &Path, options: ClusterOptions<'_>) -> Result<Self> {
         let programs = ProgramFolder::new()?;
         for (_, program) in SERVERS {
             programs.replace(program, programs_of)?;
         }
         // The mount stays old to the end.
         programs.replace("eggsfuse", programs_of)?;
-        let options = ClusterOptions {
-            args: &["--failure-domains=4", "--hdd-per-domain=0"],
-            ..ClusterOptions::default()
-        };
         let cluster = TestCluster::start_in(programs.path(), options)?;
         for policy in [["extent", "20M=2+1"], ["class", "1G"]] {
             let set = [&["policy", "set", "/"], &policy[..]].concat();
@@ -213,7 +218,7 @@ impl RollingCluster {
 
     /// Runs `act` while applications work on the mount. `count` files are there already. Returns
     /// how many there are now.
-    fn under_load(&self, count: u64, act: impl FnOnce(&Self) -> Result<()>) -> Result<u64> {
+    pub fn under_load(&self, count: u64, act: impl FnOnce(&Self) -> Result<()>) -> Result<u64> {
         let stop = AtomicBool::new(false);
         std::thread::scope(|scope| {
             let copier = scope.spawn(|| self.copy_files(count, &stop));
@@ -275,9 +280,30 @@ impl RollingCluster {
         Ok(())
     }
 
+    /// Replaces the servers host by host, as `docs/operate/upgrade.md` says. A host has the servers
+    /// with its number.
+    pub fn replace_hosts(&self, from: &Path) -> Result<()> {
+        for (_, program) in SERVERS {
+            self.programs.replace(program, from)?;
+        }
+        let running = self.cluster.process_names()?;
+        for host in 0..self.cluster.domains()?.len() {
+            let names = SERVERS.map(|(prefix, _)| format!("{prefix}{host}"));
+            for name in names.iter().filter(|name| running.contains(name)) {
+                self.cluster.restart_server(name)?;
+            }
+            self.wait_up_to_date(&format!("host {host}"))?;
+        }
+        Ok(())
+    }
+
     /// Restarts a server, and waits until it serves and its replicas are up to date.
     fn restart(&self, name: &str) -> Result<()> {
         self.cluster.restart_server(name)?;
+        self.wait_up_to_date(name)
+    }
+
+    fn wait_up_to_date(&self, name: &str) -> Result<()> {
         until(&format!("{name} is up to date"), BOUND, || {
             meta(&self.cluster, &["status"]).is_ok_and(|said| said.status.success())
         })
@@ -285,7 +311,7 @@ impl RollingCluster {
     }
 
     /// Runs `eggscli meta upgrade` and returns what it says.
-    fn upgrade(&self, args: &[&str]) -> Result<String> {
+    pub fn upgrade(&self, args: &[&str]) -> Result<String> {
         let secret = self.cluster.dir().join("secret/cluster");
         let mut command = self.cluster.program("eggscli");
         command.args(["meta", "upgrade"]).args(args);

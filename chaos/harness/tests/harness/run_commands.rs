@@ -25,8 +25,7 @@ const SMALL: ClusterOptions<'static> = ClusterOptions {
     ],
     small_disks: &[],
     data: None,
-    check_seconds: None,
-    clear_content: false,
+    variables: &[],
 };
 
 #[test]

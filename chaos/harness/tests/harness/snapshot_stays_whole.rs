@@ -53,7 +53,7 @@ struct SnapshotBench {
 impl SnapshotBench {
     fn start() -> Result<Self> {
         let cluster = TestCluster::start(ClusterOptions {
-            clear_content: true,
+            variables: &[("EGGS_CLEAR_CONTENT", "true")],
             ..ClusterOptions::small()
         })?;
         let _collector = ImpatientCollector::replace_first(&cluster)?;

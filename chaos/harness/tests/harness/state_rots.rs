@@ -34,7 +34,7 @@ fn rot(state: &Path, at: u64) -> Result<usize> {
 #[test]
 fn corrupt_replica_state_is_detected_and_rebuilt_under_load() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions {
-        check_seconds: Some(1),
+        variables: &[("EGGS_CHECK_EVERY", "1s")],
         ..ClusterOptions::default()
     })?;
     // What is stopped in peace writes all of its state to files.

@@ -8,7 +8,7 @@ use eggs_harness::{ClusterOptions, SeededContent, TestCluster};
 #[test]
 fn reads_decode_around_bit_rot_in_a_whole_domain() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions {
-        clear_content: true,
+        variables: &[("EGGS_CLEAR_CONTENT", "true")],
         ..ClusterOptions::one_replica()
     })?;
     let contents = [(30_000, 1), (700_000, 2), (7_000_000, 3)]
