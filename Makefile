@@ -34,7 +34,7 @@ ALL_STAGES := check doc-test book unit readme-test search-test raft-crash sim-te
 	compatibility-test chaos-test upgrade-test alerts-test databases-test nfs-test s3-test python-test interfaces-test applications-test \
 	otlp-test fuzz kubernetes-test kmod-test dist dist-test deb-lint deb-test
 # A release also needs the long forms, and the stages that mostly compile or install what other stages do not use.
-RELEASE_STAGES := $(ALL_STAGES) dist-long-test release-test rocksdb-test python-large-test tables-test kmod-smp \
+RELEASE_STAGES := $(ALL_STAGES) dist-long-test release-test rocksdb-test python-large-test tables-test kmod-smp kmod-upgrade-test \
 	$(CHAOS_STAGES) chaos-bugs databases-long-test alerts-long-test upgrade-long-test
 
 test: ## runs the unit tests, and tries the promises of the README on real processes; STAGES=... runs just those

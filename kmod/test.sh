@@ -5,6 +5,7 @@
 #	UML      folder of a build of User-mode Linux, or of one for QEMU: see tests/uml.sh
 #	PROGRAMS folder of eggsrun and the others
 #	MODULE   folder with an eggsfs.ko that was built for UML; by default the module is built
+#	OLDER    folder of scripts/older.sh: the module is then built from that source, for the part `upgrade`
 #	KEEP=1   keeps the folder with all logs
 #	PARTS    which of tests/reading.sh and so on to run, in this order; by default all
 #	LEAKS=1  also asks the guest's kernel for leaked memory; needs one built with CONFIG_DEBUG_KMEMLEAK
@@ -135,7 +136,8 @@ seen_by_both() {
 }
 
 [ -z "${MODULE:-}" ] || cp -r "$MODULE" "$WORK/build"
-[ -n "${MODULE:-}" ] || make -C "$here" module KDIR="$UML" KARGS="$kargs" BUILD="$WORK/build" >"$WORK/build.log" 2>&1 ||
+source=${OLDER:+$OLDER/source/kmod}
+[ -n "${MODULE:-}" ] || make -C "${source:-$here}" module KDIR="$UML" KARGS="$kargs" BUILD="$WORK/build" >"$WORK/build.log" 2>&1 ||
 	give_up "build the module" "$WORK/build.log"
 mkdir "$WORK/commands" "$WORK/results" "$WORK/tmp"
 ip tuntap add dev tap0 mode tap

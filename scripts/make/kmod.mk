@@ -35,5 +35,9 @@ UML ?= $(EGGSFS_CACHE)/uml
 uml: deps-kmod ## installs Debian's User-mode Linux, which is faster
 	@test -x $(UML)/linux || kmod/tests/uml.sh $(UML)
 
+kmod-upgrade-test: build uml ## keeps the module of the last release mounted while its cluster is upgraded
+	$(call require,$(HAS_GUEST),root and x86-64)
+	older=$$(scripts/older.sh $(OLD)) && OLDER=$$older UML=$(UML) PARTS=upgrade kmod/test.sh
+
 kmod-kernels: ## builds it for all kernels of Debian, and writes kmod/kernels.md
 	kmod/tests/kernels.sh $(dir $(UML))kernels
