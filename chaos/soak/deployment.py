@@ -1,5 +1,9 @@
-"""Installs a release on hosts in namespaces: five servers, two clients, and a far site that has the bucket of the mirror."""
+"""Installs a release on hosts in namespaces: five servers, two clients, and a far site that has the bucket of the mirror.
+
+The cluster begins with the programs of the last release, gets its first files, and is then upgraded.
+"""
 import json
+import re
 import secrets
 import shutil
 import subprocess
@@ -16,12 +20,15 @@ BUCKET = 's3://backup/soak --endpoint http://10.0.0.8:9000 --key-file /etc/eggsf
 COLLECTOR_OPTIONS = 'repair-after = "1m"\nscrub-every = "5m"\n'
 # The default cache would take hours to fill, and look like a leak.
 METADATA_OPTIONS = 'cache-size = "16M"\n'
+INSTALL = 'eggsfs-*/install.sh 2>&1; rm -r eggsfs-*'
+# Prints all that the last release has stored. The collectors convert these files while the faults go on.
+DESCRIBE_INHERITED = 'cd /data/inherited; find . .snapshots/before/ -type f -exec sha256sum {} + | sort'
 
 
 class SoakSite:
     """The first three servers also have the metadata. The first one has the cluster secret."""
 
-    def __init__(self, hosts, release):
+    def __init__(self, hosts, release, older):
         self.hosts, self.servers, self.clients, self.far = hosts, hosts[:5], hosts[5:7], hosts[7]
         self.file_systems = 'xfs' if 'xfs' in Path('/proc/filesystems').read_text().split() else 'ext4', 'ext4'
         start_delay()
@@ -30,12 +37,18 @@ class SoakSite:
         for host in hosts:
             self.attach_disks(host)
             run('tar', '-C', host.root / 'root', '-xf', tarball)
-            host.sh('eggsfs-*/install.sh 2>&1; rm -r eggsfs-*')
+            if host in self.servers:
+                host.sh('eggsfs-*/install.sh 2>&1')
+                install_older(host, older)
+            else:
+                host.sh(INSTALL)
             shutil.copy(Path(__file__).with_name('workloads.py'), host.root / 'root')
             host.sh('umask 077; cat >/etc/eggsfs/keys', input=f'[[key]]\nid = "soak"\nsecret = "{secret}"\n')
             host.sh('umask 077; cat >/etc/eggsfs/s3.env', input=f'AWS_ACCESS_KEY_ID=soak\nAWS_SECRET_ACCESS_KEY={secret}\nAWS_REGION=us-east-1\n')
         zipfile.ZipFile(wheel).extractall(self.clients[0].root / 'usr/lib/python3/dist-packages')
         self.start_servers()
+        self.store_inherited()
+        self.upgrade_servers()
         self.start_clients()
         told('the cluster serves')
 
@@ -97,6 +110,37 @@ class SoakSite:
                         eggscli policy set /soak snapshots --every 3m --keep 2
                         eggscli quota set /soak --bytes 2G --files 10K""")
 
+    def store_inherited(self):
+        """Writes files, an old version and a snapshot with the last release."""
+        self.older_version = self.operate('eggscli --version').split()[1]
+        self.inherited = self.operate(f"""mkdir /data; mount -t eggsfs eggsfs /data; mkdir -p /data/inherited/small; cd /data/inherited
+                                          head -c 10M /dev/urandom | split -b 40000 - small/
+                                          for name in large replaced; do head -c 45M /dev/urandom >$name; done
+                                          eggscli quota set /inherited --bytes 1G >&2; eggscli snapshot create /inherited before >&2
+                                          head -c 3M /dev/urandom >replaced; {DESCRIBE_INHERITED}
+                                          cd; umount /data; rmdir /data""")
+
+    def upgrade_servers(self):
+        """Follows docs/operate/upgrade.md, and then lets EggsFS choose the erasure schemes."""
+        for host in self.servers:
+            host.sh(f'{INSTALL}; eggsfs-restart')
+            self.wait_until_healthy()
+        self.operate('eggscli meta upgrade finish --yes')
+        retry(lambda: self.operate('eggscli policy set / redundancy'), seconds=60)
+        told(f'the cluster is upgraded from {self.older_version}')
+
+    def convert_inherited(self):
+        """The low rate makes the conversion meet several faults."""
+        self.operate('eggscli gc throttle convert 200K; eggscli gc convert /inherited')
+
+    def check_inherited(self):
+        def check_converted():
+            assert (left := self.ask('gc convert /inherited --dry-run')['files']) == 0, f'{left} files are not converted'
+
+        self.operate('eggscli gc throttle convert default')
+        retry(check_converted, seconds=300)
+        assert self.clients[1].sh(DESCRIBE_INHERITED) == self.inherited, 'files of the last release have changed'
+
     def start_clients(self):
         first, second = self.clients
         for host in self.clients:
@@ -120,6 +164,16 @@ class SoakSite:
 
     def read_log(self, host):
         return host.sh("journalctl -q -o cat -u 'eggs*'; cat /var/log/eggsfs/*.log 2>/dev/null || true", errors='replace')
+
+
+def install_older(host, programs):
+    """Replaces the installed programs. These come from a quick build, so they need its libraries."""
+    for program in (it for it in programs.glob('eggs*') if not it.suffix):
+        shutil.copy(program, host.root / 'usr/bin')
+        for library in re.findall(r'=> /(\S+)', subprocess.check_output(['ldd', program], text=True)):
+            if not (host.root / library).exists():
+                (host.root / library).parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(f'/{library}', host.root / library)
 
 
 def retry(call, seconds):

@@ -82,6 +82,7 @@ class SoakRun:
 
     def cause_faults(self, out):
         dice, waiting = random.Random(self.options.seed), []
+        self.site.convert_inherited()
         time.sleep(2 * CALM_SECONDS)
         while (began := self.timeline.now()) < self.options.minutes:
             assert all(worker.listener.is_alive() for worker in self.workers), 'a workload has crashed'
@@ -117,7 +118,7 @@ class SoakRun:
             assert files == blocks == 0, f'the servers count {blocks} blocks, and their disks have {files} files of blocks and packs'
 
         self.site.clients[1].sh('systemctl stop eggsmirror')
-        self.site.operate('eggscli snapshot delete --force /soak $(ls /data/soak/.snapshots); eggscli rm -r /soak')
+        self.site.operate('for tree in /soak /inherited; do eggscli snapshot delete --force $tree $(ls /data$tree/.snapshots); eggscli rm -r $tree; done')
         told('all files are removed; waiting for the collectors')
         retry(check_disks, EMPTYING_SECONDS_MAX)
 
@@ -135,6 +136,7 @@ class SoakRun:
             self.judge('health names each culprit, and is ok after each fault', self.cause_faults, out)
             self.judge(f'no call fails, returns wrong data or takes over {CALL_SECONDS_MAX} s', lambda: [it for worker in self.workers for it in worker.finish()])
             self.judge('another host finds each acknowledged write', self.compare_tree, self.site.servers[0], '/data/soak')
+            self.judge('the files of the last release are converted and unchanged', self.site.check_inherited)
             self.judge('fsck is clean, and the replicas agree', self.check_metadata)
             self.judge('the mirror restores each acknowledged write', self.check_mirror)
             self.judge('the disks are empty after everything is removed', self.check_emptying)
@@ -148,6 +150,7 @@ class SoakRun:
     def list_facts(self):
         return {
             'programs': self.site.operate('eggscli --version').split(' ', 1)[1].strip(),
+            'cluster': f'founded with {self.site.older_version}, and upgraded',
             'run': f'{self.options.minutes} minutes with the seed {self.options.seed}, on {name_date()}',
             'machine': f'{name_processor()}, with {HOSTS} hosts in namespaces',
             'delay between hosts': f'{DELAY_SECONDS * 1000:.0f} ms each way; the fastest of nine round trips took {self.round_trip_seconds * 1000:.1f} ms',
@@ -159,6 +162,7 @@ class SoakRun:
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('release', type=Path, help='the files of `make release`')
+    parser.add_argument('older', type=Path, help='the programs of the last release')
     parser.add_argument('cache', type=Path, help='gets the system of the hosts, and the report and logs of each seed')
     parser.add_argument('--seed', type=int, default=0)
     parser.add_argument('--minutes', type=int, default=120, help='of load and faults; the checks take 2 to 30 more')
@@ -167,7 +171,7 @@ def main():
     out = options.cache / f'seed-{options.seed}'
     out.mkdir(exist_ok=True)
     try:
-        soak = SoakRun(SoakSite(hosts, options.release), options)
+        soak = SoakRun(SoakSite(hosts, options.release, options.older), options)
     except subprocess.SubprocessError as error:
         for host in hosts:
             host.tell_log()

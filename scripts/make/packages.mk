@@ -53,7 +53,8 @@ compatibility-test: build ## reads the clusters and buckets that releases have w
 
 soak: release
 	@scripts/deps.sh soak plots
-	PYTHONPATH=packages/test:scripts /usr/bin/python3 -B chaos/soak/run.py $(RELEASE) $(CARGO_TARGET_DIR)/soak --seed $(SEED) $(ARGS)
+	older=$$(scripts/older.sh $(OLD)) && \
+		PYTHONPATH=packages/test:scripts /usr/bin/python3 -B chaos/soak/run.py $(RELEASE) $$older/release $(CARGO_TARGET_DIR)/soak --seed $(SEED) $(ARGS)
 
 KUBERNETES := $(CARGO_TARGET_DIR)/kubernetes
 kubernetes-test: build ## installs both Helm charts on a Kubernetes node in namespaces, and uses volumes; needs root
