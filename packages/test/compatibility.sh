@@ -74,13 +74,27 @@ fill_tree() (
     setfacl -m u:1001:r,d:g:2001:rwx deep
 )
 
+# What feature level 2 has added: chosen schemes, records of use, thinned schedules, and the collector's indexes.
+fill_newer_formats() {
+    eggscli mkdir /data/chosen /churn
+    eggscli policy set /data/chosen redundancy
+    eggscli policy set /data/chosen hdd --after 3650d
+    eggscli policy set /data/chosen last-use
+    eggscli policy set /churn snapshots --every 3650d --keep 2 --keep-monthly 3
+    eggscli policy set /churn retention --keep 3650d
+    head -c 2M <(yes "$(seq 100)") | eggscli put - /data/chosen/large # repeats, so that the archive stays small
+    eggscli cat /data/chosen/large >/dev/null
+    for number in {1..140}; do eggscli write /churn/file "$number"; done
+    timeout 120 sh -c 'until grep -q "indexed the files of a shard" cluster/log/gc0.log; do sleep 1; done'
+}
+
 write_release() {
     local archive
     archive=$releases/$(eggscli --version | cut -d' ' -f2).tar.xz
     [ ! -e "$archive" ] || { echo "$archive exists, and the data of a release never changes" >&2 && exit 1; }
     mkdir -p "$releases" "$WORK/new"
     cd "$WORK/new"
-    start_cluster
+    EGGS_BALANCE_EVERY=1s start_cluster
     eggscli --version >written-by
     eggscli policy set / extent 32K=1+1,20M=2+1 --yes
     eggscli policy set / class 0
@@ -90,6 +104,7 @@ write_release() {
     eggscli quota set /data --bytes 1G
     eggscli access identity issue reader reader.secret --root /data:ro --valid-for 3650d
     fill_tree
+    fill_newer_formats
     eggscli cp /data/deep/er/coded /data/shared
     eggscli snapshot create /data first
     eggscli snapshot digest /data first >digest.txt
