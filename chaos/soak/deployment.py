@@ -20,6 +20,7 @@ BUCKET = 's3://backup/soak --endpoint http://10.0.0.8:9000 --key-file /etc/eggsf
 COLLECTOR_OPTIONS = 'repair-after = "1m"\nscrub-every = "5m"\n'
 # The default cache would take hours to fill, and look like a leak.
 METADATA_OPTIONS = 'cache-size = "16M"\n'
+OLDER = Path('/usr/lib/eggsfs-older')
 INSTALL = 'eggsfs-*/install.sh 2>&1; rm -r eggsfs-*'
 # Prints all that the last release has stored. The collectors convert these files while the faults go on.
 DESCRIBE_INHERITED = 'cd /data/inherited; find . .snapshots/before/ -type f -exec sha256sum {} + | sort'
@@ -123,7 +124,7 @@ class SoakSite:
     def upgrade_servers(self):
         """Follows docs/operate/upgrade.md, and then lets EggsFS choose the erasure schemes."""
         for host in self.servers:
-            host.sh(f'{INSTALL}; eggsfs-restart')
+            host.sh(f'{INSTALL}; eggsfs-restart; rm -r {OLDER}')
             self.wait_until_healthy()
         self.operate('eggscli meta upgrade finish --yes')
         retry(lambda: self.operate('eggscli policy set / redundancy'), seconds=60)
@@ -167,13 +168,13 @@ class SoakSite:
 
 
 def install_older(host, programs):
-    """Replaces the installed programs. These come from a quick build, so they need its libraries."""
+    """Replaces the installed programs. These come from a quick build, so they need the libraries of its RocksDB."""
+    place = host.root / OLDER.relative_to('/')
+    place.mkdir()
     for program in (it for it in programs.glob('eggs*') if not it.suffix):
-        shutil.copy(program, host.root / 'usr/bin')
-        for library in re.findall(r'=> /(\S+)', subprocess.check_output(['ldd', program], text=True)):
-            if not (host.root / library).exists():
-                (host.root / library).parent.mkdir(parents=True, exist_ok=True)
-                shutil.copy(f'/{library}', host.root / library)
+        for file in program, *re.findall(r'=> (/(?!lib|usr/lib)\S+)', subprocess.check_output(['ldd', program], text=True)):
+            shutil.copy(file, place)
+        (host.root / 'usr/bin' / program.name).write_text(f'#!/bin/sh\nLD_LIBRARY_PATH={OLDER} exec {OLDER / program.name} "$@"\n')
 
 
 def retry(call, seconds):
