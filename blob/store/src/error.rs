@@ -9,7 +9,7 @@ use eggs_proto::block::BlockRefusal;
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// A call to the system failed.
-    #[error("{action} {path}: {source}")]
+    #[error("{action} {path}: {source}{}", advise(.source))]
     Io {
         action: &'static str,
         /// Its file or directory.
@@ -42,6 +42,14 @@ pub enum OpenError {
         /// Class in the options.
         given: eggs_proto::StorageClass,
     },
+}
+
+/// A new file system belongs to root, and the server runs as another user.
+fn advise(error: &io::Error) -> &'static str {
+    match error.kind() == io::ErrorKind::PermissionDenied {
+        true => "; give the disk to the user of eggsblocks, as in `chown -R eggsfs: DIRECTORY`",
+        false => "",
+    }
 }
 
 impl OpenError {

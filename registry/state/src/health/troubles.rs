@@ -128,7 +128,8 @@ fn explain_wait(view: &ClusterView, wait: RepairWait) -> (&'static str, Remedy) 
         ),
         RepairWait::NoDomain => (
             "no working disk may take a further block of the extent; bring the silent disks back, \
-             replace them, or add a host",
+             or add a host; if a disk is lost, first add a new one to its host and then \
+             decommission the old one, as the book says under \"Replace a failed disk\"",
             start.unwrap_or(list),
         ),
         RepairWait::NoSpace => (

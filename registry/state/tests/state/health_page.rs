@@ -134,7 +134,7 @@ const CODES: &[Described] = &[
         severity: "degraded",
         meaning: "A block server tests each disk with synced writes. For 20 seconds, each of these writes to one disk has taken more than 250 ms, or one has not ended. If the disk is busy with other work, the limit is one second.",
         effect: "Clients write their blocks to other disks. If the disk hangs, health also reports `DISK_MISSING`.",
-        action: "The log of the block server names the path of the disk. Read the kernel log of that host. If the disk is failing, [drain it](disks.md).",
+        action: "The log of the block server names the path of the disk. Read the kernel log of that host. If the disk is only slow, [drain it](disks.md#take-a-disk-out). If it hangs for good, or if the other disks have no room for a drain, [replace it](disks.md#replace-a-failed-disk).",
     },
     Described {
         code: "FAILING_DISKS_IN_USE",
@@ -148,7 +148,7 @@ const CODES: &[Described] = &[
         severity: "degraded or down",
         meaning: "Fewer failure domains or disks accept blocks than an erasure scheme needs. Health checks each scheme with which a client has written in the last 48 hours.",
         effect: "If the severity is degraded, new files survive fewer losses at first, and may take more space. If it is down, clients cannot write new files with this scheme.",
-        action: "Start the `eggsblocks` processes that are down. If a scheme is too wide for the cluster, [let EggsFS choose one](../use/policies.md#choose-redundancy); `eggscli policy list` shows where one is set.",
+        action: "Start the `eggsblocks` processes that are down, and [replace the disks that have failed](disks.md#replace-a-failed-disk). If you have set a scheme that is too wide for the cluster, [let EggsFS choose one](../use/policies.md#choose-redundancy); `eggscli policy list` shows where one is set.",
     },
     Described {
         code: "FILES_ENDANGERED",
@@ -295,7 +295,7 @@ const CODES: &[Described] = &[
         severity: "degraded",
         meaning: "A collector cannot repair lost blocks. The finding gives one of four reasons: too many failure domains are silent, no disk may take another block of the extent, the disks are full, or too few of the other blocks are readable.",
         effect: "Files with lost blocks keep their reduced redundancy.",
-        action: "Run the command that the finding names. `eggscli gc status` shows the same advice. See [repair](background-work.md#repair).",
+        action: "Run the command that the finding names. `eggscli gc status` shows the same advice. In a small cluster, repair often has to wait until you [replace the failed disk](disks.md#replace-a-failed-disk). See [repair](background-work.md#repair).",
     },
     Described {
         code: "REPLICA_DIFFERS",
