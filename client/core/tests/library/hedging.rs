@@ -287,7 +287,20 @@ async fn writes_avoid_a_disk_after_a_slow_read() {
     };
     let silent = blocks[2].disk_id;
     slow(&cluster, &[silent]);
-    assert!(within(10, get(&client, published.inode)).await == bytes);
+    // On a starved machine, the client first blames its own link, and waits for a probe of one page.
+    let has_asked_silent = || {
+        let pages = cluster.world.blocks.reads.lock().remove(&silent);
+        pages.is_some_and(|all| all.iter().any(|pages| *pages > 1))
+    };
+    within(60, async {
+        loop {
+            assert!(within(10, get(&client, published.inode)).await == bytes);
+            if !has_asked_silent() {
+                break;
+            }
+        }
+    })
+    .await;
     written(&cluster);
     for n in 0..20 {
         put(&client, InodeId::ROOT, &format!("g{n}"), &bytes[..2 << 20]).await;
