@@ -92,8 +92,11 @@ fn move_everything(cluster: &mut HandCluster, old: &BTreeSet<String>) -> Result<
         append(cluster, bytes)?;
     }
     shell(cluster, "umount /mnt/eggsfs")?;
+    // After a slow search for old files, the collector would rest for minutes. It has to end before
+    // there is work, because an unfinished move would hold the drain up for ten minutes.
+    cluster.kill(&["gc0"]);
     shell(cluster, "eggscli policy set /aged hdd --after 1s")?;
-    cluster.start("gc0", "")?; // after a slow search for old files, it would rest for minutes
+    cluster.start("gc0", "")?;
     for scheme in ["3+1", "2+1"] {
         shell(
             cluster,
