@@ -96,8 +96,8 @@ impl<C: AgeingCluster> AgeingRound<'_, C> {
             Err(ClientError::Refused(Refusal::NotFound)) => {}
             listed => return listed.map(drop),
         }
-        // The shards get their queues in order, so the later ones have none either. After a restart,
-        // the estimate for this shard begins anew, although the shard continues.
+        // The shards get their queues in order, so the later ones have none either. After a
+        // restart, the estimate for this shard begins anew, although the shard continues.
         let steps = size.files.div_ceil(FILLED_FILES_MAX as u64).max(1);
         let mut left = size.bytes;
         loop {

@@ -104,8 +104,8 @@ impl AgeingSite {
         run(AgeingRound::new(cluster, &work).move_due_files(&position, memory, known)).0
     }
 
-    /// Runs the first round of a new collector, whose changes fail after so many. Returns the values
-    /// that it has reported as left, in order.
+    /// Runs the first round of a new collector, whose changes fail after so many. Returns the
+    /// values that it has reported as left, in order.
     fn watch_progress(&self, changes_max: u64) -> Vec<u64> {
         let (cluster, folder) = (&self.cluster, tempfile::tempdir().unwrap());
         let (work, seen) = (

@@ -287,7 +287,7 @@ async fn writes_avoid_a_disk_after_a_slow_read() {
     };
     let silent = blocks[2].disk_id;
     slow(&cluster, &[silent]);
-    // On a starved machine, the client first blames its own link, and waits for a probe of one page.
+    // On a starved machine, the client first blames its own link, and probes with one page.
     let has_asked_silent = || {
         let pages = cluster.world.blocks.reads.lock().remove(&silent);
         pages.is_some_and(|all| all.iter().any(|pages| *pages > 1))
