@@ -80,11 +80,16 @@ impl<'a, C: AgeingCluster> AgeingRound<'a, C> {
         memory.retain(|shard, _| cluster.is_mine(*shard));
         usages.retain(|shard, usage| {
             let has_work = counts.age_policies > 0 && usage.physical_bytes > 0;
-            has_work && usize::from(shard.0) >= first && cluster.is_mine(*shard)
+            has_work && usize::from(shard.0) >= first
         });
-        let all_bytes = usages.values().map(|usage| usage.physical_bytes);
+        let mine = usages.iter().filter(|(shard, _)| cluster.is_mine(**shard));
+        let all_bytes = mine.map(|(_, usage)| usage.physical_bytes);
         let mut later_bytes = all_bytes.fold(0, u64::saturating_add);
         for (shard, usage) in usages {
+            // A round may take hours, and the assignment of the collectors may change meanwhile.
+            if !cluster.is_mine(shard) {
+                continue;
+            }
             later_bytes = later_bytes.saturating_sub(usage.physical_bytes);
             let facts = ExpiryFacts {
                 now: usage.now,

@@ -9,8 +9,9 @@ describe() ( # DIRECTORY
     find . -type f -exec cksum {} + | sort
 )
 
-count_versions() { eggscli history --entries /churn --json | grep -c '"name"' || true; }
-has_versions() { test "$(count_versions)" = "$1"; }
+has_versions() { # COUNT
+    eggscli history --entries /churn --json >history.json && test "$(grep -c '"name"' history.json)" = "$1"
+}
 has_layout() { eggscli stat "$1" >stat.txt && grep -q "$2" stat.txt; }
 list_scheduled() { ls "$M/scheduled/.snapshots"; }
 has_new_scheduled() { list_scheduled | grep -vxFf scheduled.txt >/dev/null; }
