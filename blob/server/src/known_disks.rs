@@ -1,11 +1,9 @@
 //! The disks that this process served earlier.
 //!
-//! The notes prevent two mistakes at a start. An empty mount point is not taken for a new disk, and
-//! a broken disk does not stop the others.
+//! The notes keep a start from taking an empty mount point for a new disk.
 //!
 //! Each disk has a file in `known-disks/` in the directory of the process. Its name is the id of
-//! the id, its content the disk's path. An operator removes the file to declare the disk
-//! lost.
+//! the disk, its content the disk's path. An operator removes the file to declare the disk lost.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -1,7 +1,8 @@
 //! Opens the disks of the command line side by side, and creates new ones.
 //!
 //! A disk may hang, or an earlier process that hangs on it may still have its lock. The server then
-//! starts without it, and the disk joins when it opens.
+//! starts without it, and the disk joins when it opens. The server also starts without a disk that
+//! fails to open. Only wrong options stop it, because its sound disks would be offline, too.
 //!
 //! **Invariant:** no new disk takes the place of a known one that fails to open, because that one
 //! may be broken or not mounted.
@@ -139,6 +140,10 @@ impl DiskOpener {
             (Err(error), Some(note)) if error.is_disk_fault() => {
                 tracing::error!(%error, note = %note.display(), "a disk is left out: mount or fix it \
                     and start eggsblocks again, or delete the file in `note` to initialize an empty disk there");
+                OpenOutcome::LeftOut
+            }
+            (Err(error), None) if error.is_disk_fault() => {
+                tracing::error!(%error, "a new disk is left out: fix it and start eggsblocks again");
                 OpenOutcome::LeftOut
             }
             (Err(error), Some(_) | None) => OpenOutcome::Fatal(error.into()),

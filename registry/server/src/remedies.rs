@@ -13,6 +13,8 @@ const RUN_DIR: &str = "EGGS_RUN_DIR";
 const SYSTEMD: &str = "SYSTEMD_EXEC_PID";
 /// Where the packages and the documentation keep the secret of the cluster.
 const SECRET: &str = "/etc/eggsfs/cluster";
+/// Where the packages keep the directory of each process.
+const STATE: &str = "/var/lib/eggsfs";
 /// The port of the registry for which `eggscli` needs no option.
 const REGISTRY_PORT: u16 = 10_001;
 
@@ -78,6 +80,20 @@ impl ProcessManager {
                 let (new, status) = (format!("{}N", old.role().prefix()), operate("meta status"));
                 let replace = operate(&format!("meta replace {old} {new}"));
                 format!("{status}  # start a new {new} with --join, then: {replace}")
+            }
+            (Remedy::RestoreDisk(node, _), Self::EggsRun(_)) => {
+                self.command_for(&Remedy::ReadLog(*node), map)
+            }
+            (Remedy::RestoreDisk(node, disk), _) => {
+                let log = self.command_for(&Remedy::ReadLog(*node), map);
+                let (place, unit) = (node.place(), unit(*node));
+                let give_up = operate(&format!("disk set {disk} decommissioned"));
+                format!(
+                    "{log}  # shows its PATH. Mount it again, and restart {unit}. If it is lost for \
+                     good: umount --lazy PATH; mount an empty disk there; chown eggsfs: PATH; rm \
+                     {STATE}/{place}/known-disks/{disk}; systemctl restart {unit}; then here: \
+                     {give_up}"
+                )
             }
             (Remedy::ReadLog(node), Self::EggsRun(dir)) => {
                 format!("tail -n 50 {}/log/{}.log", shell_quote(dir), node.place())
@@ -246,6 +262,13 @@ mod tests {
             eggscli disk list
             eggscli disk list
         "#]].assert_eq(&commands);
+    }
+
+    #[test]
+    fn a_missing_disk_leads_to_each_step_of_its_replacement() {
+        let remedy = Remedy::RestoreDisk("blocks3".parse().unwrap(), eggs_proto::DiskId(0xab));
+        let command = ProcessManager::Systemd.command_for(&remedy, &map(REGISTRY_PORT));
+        expect_test::expect![[r#"ssh fd00::3 journalctl --no-pager -n 50 -u eggsblocks@3  # shows its PATH. Mount it again, and restart eggsblocks@3. If it is lost for good: umount --lazy PATH; mount an empty disk there; chown eggsfs: PATH; rm /var/lib/eggsfs/blocks3/known-disks/00000000000000ab; systemctl restart eggsblocks@3; then here: eggscli disk set 00000000000000ab decommissioned --cluster-secret-file /etc/eggsfs/cluster"#]].assert_eq(&command);
     }
 
     #[test]

@@ -101,6 +101,19 @@ fn missing_disk_is_skipped_until_replaced_by_the_operator() {
     assert_ne!(fs::read(disk.join("label")).unwrap(), label);
 }
 
+#[test]
+fn a_new_disk_that_cannot_be_written_stops_no_other() {
+    let dir = tempfile::tempdir().unwrap();
+    let secret = secret_file(dir.path());
+    // Not even root can make a directory below a file.
+    fs::write(dir.path().join("file"), "").unwrap();
+    let disks = ["hdd:file/a", "hdd:b"];
+    drop(start(command(dir.path(), &secret, &disks)));
+    assert!(dir.path().join("b/label").exists());
+    let alone = complaint(command(dir.path(), &secret, &disks[..1]));
+    assert!(alone.contains("none of the disks can be opened"), "{alone}");
+}
+
 #[derive(Clone, Copy)]
 enum Place {
     Missing,

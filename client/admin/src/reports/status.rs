@@ -272,14 +272,18 @@ impl Display for StatusReport {
             writeln!(f, "{class}: {used} used, {available} available of {total}")?;
         }
         if let Some(redundancy) = &self.redundancy {
+            let has_finding = |code| self.health.findings.iter().any(|it| it.code == code);
             writeln!(f, "redundancy: {}", redundancy.text)?;
+            let losses = ["DISK_STALE", "DISK_MISSING", "FILES_ENDANGERED"];
+            if let Some(code) = losses.into_iter().find(|code| has_finding(*code)) {
+                writeln!(f, "  at the moment, some files survive less: see {code}")?;
+            }
             if let Some(words) = &self.cheaper_redundancy {
                 writeln!(f, "  after `eggscli policy set / redundancy`, new {words}")?;
             }
             (self.conversion_gain.iter()).try_for_each(|gain| writeln!(f, "  {gain}"))?;
             write!(f, "writable: {}", show_size(redundancy.writable_bytes))?;
-            let mut codes = self.health.findings.iter().map(|it| it.code.as_str());
-            if codes.any(|code| code == "FAILURE_DOMAINS_BELOW_SCHEME") {
+            if has_finding("FAILURE_DOMAINS_BELOW_SCHEME") {
                 write!(f, " once all disks take blocks")?;
             }
             if redundancy.reserved_bytes > 0 {

@@ -71,7 +71,7 @@ fn missing_finding(view: &ClusterView) -> Option<HealthFinding> {
     let missing = disks
         .filter(|(info, state)| state.stale && !state.is_decommissioned() && view.is_up(info.node))
         .map(|(info, _)| info);
-    let node = missing.clone().next()?.node;
+    let first = missing.clone().next()?;
     let names = missing.map(|info| format!("{} of {}", info.disk_id, info.node));
     let names: Vec<String> = names.collect();
     Some(HealthFinding {
@@ -85,7 +85,7 @@ fn missing_finding(view: &ClusterView) -> Option<HealthFinding> {
         affects: "files with blocks on these disks need degraded reads and have \
                   reduced redundancy"
             .into(),
-        remedy: Remedy::ReadLog(node),
+        remedy: Remedy::RestoreDisk(first.node, first.disk_id),
     })
 }
 

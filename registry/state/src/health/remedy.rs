@@ -1,6 +1,6 @@
 //! What an operator does about a finding. The server spells it for its kind of deployment.
 
-use eggs_proto::NodeId;
+use eggs_proto::{DiskId, NodeId};
 
 /// The next step of an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -10,6 +10,8 @@ pub enum Remedy {
     RestoreQuorum(Vec<NodeId>),
     /// Add a process in place of this lost one.
     ReplaceProcess(NodeId),
+    /// Bring back this silent disk of a running process, or replace it if it is lost.
+    RestoreDisk(NodeId, DiskId),
     ReadLog(NodeId),
     /// This process runs, but does not answer.
     LookAtHung(NodeId),

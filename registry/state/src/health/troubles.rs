@@ -115,9 +115,10 @@ fn explain_wait(view: &ClusterView, wait: RepairWait) -> (&'static str, Remedy) 
         .iter()
         .find(|it| it.state == DiskState::Stale);
     let list = Remedy::Command("disk list".into());
-    let start = silent
-        .filter(|it| !view.is_up(it.node))
-        .map(|it| Remedy::StartProcess(it.node));
+    let bring_back = silent.map(|it| match view.is_up(it.node) {
+        true => Remedy::RestoreDisk(it.node, it.disk_id),
+        false => Remedy::StartProcess(it.node),
+    });
     match wait {
         RepairWait::TooManySilent => (
             "more than a third of the failure domains is silent, which points to the network; if \
@@ -128,9 +129,8 @@ fn explain_wait(view: &ClusterView, wait: RepairWait) -> (&'static str, Remedy) 
         ),
         RepairWait::NoDomain => (
             "no working disk may take a further block of the extent; bring the silent disks back, \
-             or add a host; if a disk is lost, first add a new one to its host and then \
-             decommission the old one, as the book says under \"Replace a failed disk\"",
-            start.unwrap_or(list),
+             replace them, or add a host",
+            bring_back.unwrap_or(list),
         ),
         RepairWait::NoSpace => (
             "the disks that could take the blocks are full; add disks, or delete files",
@@ -138,7 +138,9 @@ fn explain_wait(view: &ClusterView, wait: RepairWait) -> (&'static str, Remedy) 
         ),
         RepairWait::NoSources => (
             "too few of the other blocks can be read; bring the silent disks back",
-            start.unwrap_or(Remedy::Command("gc damaged".into())),
+            // A disk that is replaced now would take with it the blocks that repair lacks.
+            (bring_back.filter(|it| matches!(it, Remedy::StartProcess(_))))
+                .unwrap_or(Remedy::Command("gc damaged".into())),
         ),
     }
 }

@@ -92,7 +92,7 @@ const CODES: &[Described] = &[
         severity: "degraded",
         meaning: "A block server runs, but one of its disks was unmounted, emptied or replaced, or hangs.",
         effect: "Clients reconstruct the disk's blocks from parity. After ten minutes the collector rebuilds them on other disks.",
-        action: "`grep -i error DIR/log/blocks3.log` shows the path. [Bring the disk back](copies.md#bring-back-a-missing-disk).",
+        action: "`grep -i error DIR/log/blocks3.log` shows the path. [Bring the disk back](copies.md#bring-back-a-missing-disk), or [replace it](disks.md#replace-a-failed-disk) if it is lost.",
     },
     Described {
         code: "DISK_MOVED",
