@@ -32,7 +32,8 @@ pub struct ServerLimits {
     /// Size of the unread replies of one identity or host beyond which its requests wait, in bytes.
     /// At four times this size, the server closes connections. Default: 64 MiB.
     pub unread_reply_bytes: usize,
-    /// Time-out of a handshake, in milliseconds. Default: 5 seconds.
+    /// Time-out of a handshake, in milliseconds. Default: 15 seconds, which is longer than any
+    /// client waits.
     pub handshake_ms: u64,
     /// The server drops a peer that moves less than 256 KiB of an unfinished frame in this time, in
     /// milliseconds. Default: 30 seconds.
@@ -65,7 +66,7 @@ impl Default for ServerLimits {
             in_flight_per_connection: 1024,
             payload_bytes_in_flight: 512 << 20,
             unread_reply_bytes: 64 << 20,
-            handshake_ms: 5_000,
+            handshake_ms: 15_000,
             least_rate_ms: 30_000,
             idle_ms: 600_000,
             stop_ms: 5_000,
@@ -79,6 +80,7 @@ pub struct ClientLimits {
     /// Default: 1,024.
     pub in_flight_per_connection: usize,
     /// Time-out of connecting, including the handshake, in milliseconds. Default: 3 seconds.
+    /// After time-outs, a handshake goes on in the background for up to four times as long.
     pub connect_ms: u64,
     /// As [`ServerLimits::least_rate_ms`].
     pub least_rate_ms: u64,

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -35,6 +36,12 @@ pub(crate) fn open(address: SocketAddr) -> io::Result<TcpSocket> {
         }
     }
     Ok(socket)
+}
+
+/// Returns true if the peer has closed its end, also if its last bytes are still unread.
+pub(crate) fn has_peer_left(stream: &TcpStream) -> bool {
+    let mut watched = [PollFd::new(stream, PollFlags::RDHUP)];
+    poll(&mut watched, Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
 }
 
 /// The packets of a connection.

@@ -23,6 +23,7 @@ use parking_lot::RwLock;
 use tokio::time::{Instant, timeout_at};
 
 use crate::filled_reply::ReceivedReply;
+use crate::limits::ms;
 use crate::trace_prefix::TracePrefix;
 use crate::{
     ClientLimits, Credentials, Delivery, DetachedConnection, FilledReply, Payload, Reply, RpcError,
@@ -173,7 +174,7 @@ impl Client {
         let (config, address) = (&self.pool.config, target.address);
         config.detaches.store(true, Ordering::Relaxed);
         let route = self.pool.with_server(address, |it| it.route.clone());
-        let (_, session) = route.open_session().await?;
+        let (_, session) = route.open_session(ms(config.limits.connect_ms)).await?;
         target.check_server(&session.peer.claims.subject, kind)?;
         session
             .detach()

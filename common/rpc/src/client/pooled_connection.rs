@@ -5,6 +5,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use eggs_proto::AdmissionVerdict;
 use eggs_proto::hello::HelloWishes;
@@ -12,6 +13,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
+use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 use super::ConnectionConfig;
@@ -68,8 +70,20 @@ impl PooledConnection {
         }
     }
 
+    /// Waits for a connection, at most for the time-out of connecting. An attempt that may take
+    /// longer goes on, while the caller can turn to another server.
+    pub(super) async fn connect(self: &Arc<Self>) -> Result<Arc<ClientConnection>, RpcError> {
+        let ServerRoute {
+            config, address, ..
+        } = &*self.route;
+        let connected = timeout(ms(config.limits.connect_ms), self.join_attempt()).await;
+        connected.unwrap_or_else(|elapsed| {
+            Err(config.explain_failure(*address, HandshakeError::Io(elapsed.into())))
+        })
+    }
+
     /// Joins the current attempt to connect, or starts one.
-    pub(super) fn connect(self: &Arc<Self>) -> SharedAttempt {
+    fn join_attempt(self: &Arc<Self>) -> SharedAttempt {
         let mut state = self.state.lock();
         match &*state {
             ConnectionState::Connecting(connecting) => return connecting.clone(),
@@ -136,7 +150,8 @@ impl PooledConnection {
         let ServerRoute {
             config, address, ..
         } = &*self.route;
-        let (route, session) = self.route.open_session().await?;
+        let limit = self.route.handshake_limit();
+        let (route, session) = self.route.open_session(limit).await?;
         ClientConnection::start(*address, route, session, &config.limits)
             .map_err(|error| config.explain_failure(*address, error.into()))
     }
@@ -149,15 +164,16 @@ impl ConnectionConfig {
         &self,
         address: SocketAddr,
         route: Route,
+        limit: Duration,
     ) -> Result<TlsSession, RpcError> {
         let shown = self.credentials.current();
-        let opened = self.try_handshake(address, route).await;
+        let opened = self.try_handshake(address, route, limit).await;
         if let Err(RpcError::Unauthorized { .. } | RpcError::NotAdmitted { .. }) = opened {
             // The next check-in reports a file that cannot be read or written.
             let credentials = self.credentials.clone();
             let _ = tokio::task::spawn_blocking(move || credentials.sync_file()).await;
             if !self.credentials.is_current(&shown) {
-                return self.try_handshake(address, route).await;
+                return self.try_handshake(address, route, limit).await;
             }
         }
         opened
@@ -167,13 +183,19 @@ impl ConnectionConfig {
         &self,
         address: SocketAddr,
         route: Route,
+        limit: Duration,
     ) -> Result<TlsSession, RpcError> {
+        let timed_out = |elapsed: Elapsed| Err(HandshakeError::Io(elapsed.into()));
         let opening = async {
-            self.shake_hands(self.open_socket(address, route).await?)
-                .await
+            // A host that does not answer at all gets no more time, because TCP repeats its
+            // request ever more rarely.
+            let socket = timeout(ms(self.limits.connect_ms), self.open_socket(address, route));
+            match socket.await {
+                Ok(socket) => self.shake_hands(socket?).await,
+                Err(elapsed) => timed_out(elapsed),
+            }
         };
-        let opened = timeout(ms(self.limits.connect_ms), opening).await;
-        let opened = opened.unwrap_or_else(|elapsed| Err(HandshakeError::Io(elapsed.into())));
+        let opened = timeout(limit, opening).await.unwrap_or_else(timed_out);
         opened.map_err(|error| self.explain_failure(address, error))
     }
 

@@ -3,21 +3,25 @@
 //! After a failure, a task probes the server until it answers directly again. Meanwhile new
 //! connections take the first route that works: small packets, or else a relay.
 //!
+//! A server that lacks processor time looks like a broken path, but each further handshake slows it
+//! down more. So after each handshake that times out, the next one may take twice as long, and
+//! probes that find no way become rarer.
+//!
 //! **Invariant:** each address has at most one such task, and the task ends when no call has used
 //! the address for a while. It reports a fault only after two rounds have found the same one.
 
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd as _;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_proto::MessageKind;
 use eggs_proto::trouble::PathFault;
-use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt as _;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ConnectionConfig;
@@ -25,6 +29,7 @@ use super::connection::{CallRequest, ClientConnection};
 use super::tcp_counters::TcpCounters;
 use crate::RpcError;
 use crate::handshake::{HandshakeError, TlsSession};
+use crate::limits::ms;
 use crate::socket::{self, PacketSize};
 
 /// A probe has this many bytes in each direction. They fill the packets of links with jumbo frames.
@@ -37,6 +42,8 @@ const HANDSHAKE_LEAD: Duration = Duration::from_millis(600);
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
 /// The task ends after so many rounds without a call.
 const UNUSED_ROUNDS_MAX: u32 = 30;
+/// Time-outs of handshakes in a row double the waits at most so many times.
+const DOUBLINGS_MAX: u32 = 2;
 /// Most relays to try in a round.
 const RELAYS_MAX: usize = 2;
 
@@ -81,18 +88,21 @@ pub enum ProbeResult {
 pub(super) struct ServerRoute {
     pub(super) config: Arc<ConnectionConfig>,
     pub(super) address: SocketAddr,
-    current: Mutex<Route>,
+    current: watch::Sender<Route>,
+    /// The attempts to connect on the current route that have timed out in a row.
+    timeouts: AtomicU32,
     is_explored: AtomicBool,
     /// A call has used the address since the last round.
     is_used: AtomicBool,
 }
 
 impl ServerRoute {
-    pub(super) const fn new(config: Arc<ConnectionConfig>, address: SocketAddr) -> Self {
+    pub(super) fn new(config: Arc<ConnectionConfig>, address: SocketAddr) -> Self {
         Self {
             config,
             address,
-            current: Mutex::new(Route::USUAL),
+            current: watch::Sender::new(Route::USUAL),
+            timeouts: AtomicU32::new(0),
             is_explored: AtomicBool::new(false),
             is_used: AtomicBool::new(false),
         }
@@ -101,25 +111,58 @@ impl ServerRoute {
     /// Returns the route for a call.
     pub(super) fn current(&self) -> Route {
         self.is_used.store(true, Ordering::Relaxed);
-        *self.current.lock()
+        *self.current.borrow()
     }
 
-    /// Connects to the server, and returns the route that the session has taken.
-    ///
-    /// A short command cannot wait for a round of probes. So small packets race against a handshake
-    /// that stalls, as IPv4 does against IPv6 in RFC 8305.
-    pub(super) async fn open_session(self: &Arc<Self>) -> Result<(Route, TlsSession), RpcError> {
-        let route = self.current();
-        let may_race = route == Route::USUAL && self.config.observer.get().is_some();
+    /// The factor by which the waits for this server have grown.
+    fn backoff(&self) -> u32 {
+        1 << self.timeouts.load(Ordering::Relaxed).min(DOUBLINGS_MAX)
+    }
+
+    /// The time that the next handshake may take.
+    pub(super) fn handshake_limit(&self) -> Duration {
+        ms(self.config.limits.connect_ms) * self.backoff()
+    }
+
+    /// Connects to the server, and returns the route that the session has taken. The handshake may
+    /// take `limit`, and begins again if the probes find another route meanwhile.
+    pub(super) async fn open_session(
+        self: &Arc<Self>,
+        limit: Duration,
+    ) -> Result<(Route, TlsSession), RpcError> {
+        let mut routes = self.current.subscribe();
+        let opened = loop {
+            tokio::select! {
+                biased;
+                opened = self.race_handshakes(limit) => break opened,
+                Ok(()) = routes.changed() => {}
+            }
+        };
+        match &opened {
+            Err(RpcError::Connect { source, .. }) if source.kind() == io::ErrorKind::TimedOut => {
+                self.timeouts.fetch_add(1, Ordering::Relaxed);
+            }
+            Ok(_) | Err(_) => self.timeouts.store(0, Ordering::Relaxed),
+        }
+        opened.inspect_err(|error| self.note_failure(error))
+    }
+
+    /// A short command cannot wait for a round of probes. So small packets race against its first
+    /// handshake if that stalls, as IPv4 does against IPv6 in RFC 8305.
+    async fn race_handshakes(
+        self: &Arc<Self>,
+        limit: Duration,
+    ) -> Result<(Route, TlsSession), RpcError> {
+        let (route, config) = (self.current(), &self.config);
+        let may_race =
+            route == Route::USUAL && config.observer.get().is_some() && self.backoff() == 1;
         let racing = async {
             sleep(HANDSHAKE_LEAD).await;
-            Box::pin(self.config.open_session(self.address, Route::SMALL)).await
+            Box::pin(config.open_session(self.address, Route::SMALL, limit)).await
         };
         tokio::select! {
             biased;
-            opened = self.config.open_session(self.address, route) => {
-                Ok((route, opened.inspect_err(|error| self.note_failure(error))?))
-            }
+            opened = config.open_session(self.address, route, limit) => Ok((route, opened?)),
             Ok(session) = racing, if may_race => {
                 self.take_route(Route::SMALL, None);
                 self.explore_soon();
@@ -178,7 +221,9 @@ impl ServerRoute {
     }
 
     fn take_route(&self, route: Route, fault: Option<PathFault>) {
-        if std::mem::replace(&mut *self.current.lock(), route) != route {
+        let is_new = |current: &mut Route| std::mem::replace(current, route) != route;
+        if self.current.send_if_modified(is_new) {
+            self.timeouts.store(0, Ordering::Relaxed);
             tracing::info!(address = %self.address, ?route, "taking another route to a server");
         }
         if let Some(observer) = self.config.observer.get() {
@@ -202,6 +247,12 @@ async fn explore_routes(server: Weak<ServerRoute>) {
         last_fault = fault;
         sleep(ROUND_PAUSE).await;
         if fault.is_none() {
+            // No route helps a server that is overloaded. The pause ends when it answers again.
+            let mut pauses = 1;
+            while found.is_some() && pauses < server.backoff().pow(2) {
+                sleep(ROUND_PAUSE).await;
+                pauses += 1;
+            }
             return server.is_explored.store(false, Ordering::Release);
         }
     }

@@ -225,6 +225,11 @@ impl<H: Handler> ServerState<H> {
         stop: &CancellationToken,
     ) -> Result<Option<GreetedPeer>, HandshakeError> {
         socket::configure(&stream)?;
+        // A busy server finds many callers that have given up. Their handshakes would take so long
+        // that the next callers give up, too.
+        if socket::has_peer_left(&stream) {
+            return Ok(None);
+        }
         let (mut session, hello, wishes) = TlsSession::accept(stream, &self.credentials).await?;
         let certificate = session.peer.clone();
         let subject = &certificate.claims.subject;

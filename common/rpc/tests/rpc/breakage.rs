@@ -183,6 +183,53 @@ async fn a_server_that_never_answers_the_hello_costs_only_the_connect_limit() {
 }
 
 #[tokio::test]
+async fn a_server_whose_handshakes_outlast_the_connect_limit_is_reached() {
+    let server = serve(ServerLimits::default());
+    let client = client(ClientLimits {
+        connect_ms: 200,
+        ..ClientLimits::default()
+    });
+    let listener = TcpListener::bind(LOCAL).await.unwrap();
+    let (address, real) = (listener.local_addr().unwrap(), server.address);
+    tokio::spawn(async move {
+        while let Ok((mut near, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                tokio::time::sleep(Duration::from_millis(250)).await;
+                let mut far = TcpStream::connect(real).await.unwrap();
+                let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
+            });
+        }
+    });
+    let asking = async { while ask(&client, address, LONG, "echo").await.is_err() {} };
+    let asked = tokio::time::timeout(LONG, asking).await;
+    asked.expect("the client gives up each handshake");
+}
+
+#[tokio::test]
+async fn a_caller_that_has_given_up_gets_no_handshake() {
+    let listener = TcpListener::bind(LOCAL).await.unwrap();
+    let impatient = client(ClientLimits {
+        connect_ms: 1000,
+        ..ClientLimits::default()
+    });
+    let address = listener.local_addr().unwrap();
+    ask(&impatient, address, LONG, "echo").await.unwrap_err();
+    let (mut first_message, mut caller) = (Vec::new(), listener.accept().await.unwrap().0);
+    caller.read_to_end(&mut first_message).await.unwrap();
+    assert!(!first_message.is_empty());
+
+    // The server shares this thread, so it runs only after the connection has ended.
+    let server = serve(ServerLimits::default());
+    let mut late = std::net::TcpStream::connect(server.address).unwrap();
+    std::io::Write::write_all(&mut late, &first_message).unwrap();
+    late.shutdown(std::net::Shutdown::Write).unwrap();
+    late.set_nonblocking(true).unwrap();
+    let mut late = TcpStream::from_std(late).unwrap();
+    let answered = late.read(&mut [0; 100]).await;
+    assert_eq!(answered.unwrap_or(0), 0);
+}
+
+#[tokio::test]
 async fn a_silent_connection_is_replaced() {
     let server = serve(ServerLimits::default());
     let client = client(ClientLimits {
