@@ -136,6 +136,7 @@ impl NodeBuilder {
             findings: parking_lot::Mutex::default(),
         });
         let (timing, node) = (self.config.timing, || Arc::downgrade(&shared));
+        let period = Duration::from_millis(timing.heartbeat_ms);
         let tasks = [
             tokio::spawn(enable_elections(begun, timing)),
             tokio::spawn(maintenance::maintain_groups(node())),
@@ -143,7 +144,7 @@ impl NodeBuilder {
             tokio::spawn(scrub::compare_groups(node())),
             tokio::spawn(history::persist_positions(node())),
             tokio::spawn(watchdog::watch_groups(node())),
-            tokio::spawn(quiesce::run_heartbeats(node(), timing)),
+            tokio::spawn(quiesce::run_heartbeats(node(), period)),
             tokio::spawn(quiesce::run_probes(node())),
             tokio::spawn(quiesce::run_election_timers(node(), timing)),
         ];

@@ -15,9 +15,8 @@ use crate::published::PublishedState as _;
 
 /// A group quiesces after this time without work.
 pub(crate) const IDLE: Duration = Duration::from_millis(1500);
-/// Time limit for a member's response. It is long, because a process that answers late has the
-/// greatest need for groups that rest.
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// Time limit for a member's response.
+const TIMEOUT: Duration = Duration::from_millis(500);
 
 /// True if the log has grown since the group was quiesced. The group is awake then.
 pub(super) fn has_new_entries(group: &Group) -> bool {

@@ -4,8 +4,7 @@
 //! connections take the first route that works: small packets, or else a relay.
 //!
 //! A server that lacks processor time looks like a broken path, but each further handshake slows it
-//! down more. So after each handshake that times out, the next one may take twice as long, and
-//! probes that find no way become rarer.
+//! down more. So after each handshake that times out, the next one may take twice as long.
 //!
 //! **Invariant:** each address has at most one such task, and the task ends when no call has used
 //! the address for a while. It reports a fault only after two rounds have found the same one.
@@ -42,7 +41,7 @@ const HANDSHAKE_LEAD: Duration = Duration::from_millis(600);
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
 /// The task ends after so many rounds without a call.
 const UNUSED_ROUNDS_MAX: u32 = 30;
-/// Time-outs of handshakes in a row double the waits at most so many times.
+/// Time-outs of handshakes in a row double the time for the next one at most so many times.
 const DOUBLINGS_MAX: u32 = 2;
 /// Most relays to try in a round.
 const RELAYS_MAX: usize = 2;
@@ -114,7 +113,7 @@ impl ServerRoute {
         *self.current.borrow()
     }
 
-    /// The factor by which the waits for this server have grown.
+    /// The factor by which the time for a handshake has grown.
     fn backoff(&self) -> u32 {
         1 << self.timeouts.load(Ordering::Relaxed).min(DOUBLINGS_MAX)
     }
@@ -247,12 +246,6 @@ async fn explore_routes(server: Weak<ServerRoute>) {
         last_fault = fault;
         sleep(ROUND_PAUSE).await;
         if fault.is_none() {
-            // No route helps a server that is overloaded. The pause ends when it answers again.
-            let mut pauses = 1;
-            while found.is_some() && pauses < server.backoff().pow(2) {
-                sleep(ROUND_PAUSE).await;
-                pauses += 1;
-            }
             return server.is_explored.store(false, Ordering::Release);
         }
     }

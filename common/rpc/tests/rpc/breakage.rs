@@ -194,6 +194,7 @@ async fn a_server_whose_handshakes_outlast_the_connect_limit_is_reached() {
     tokio::spawn(async move {
         while let Ok((mut near, _)) = listener.accept().await {
             tokio::spawn(async move {
+                // This delay is the fault: it exceeds the limit of the first attempt.
                 tokio::time::sleep(Duration::from_millis(250)).await;
                 let mut far = TcpStream::connect(real).await.unwrap();
                 let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
