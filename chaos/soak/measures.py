@@ -8,12 +8,14 @@ from collections import Counter, defaultdict
 from pathlib import Path
 
 MEMORY, TABLE_FILES, DESCRIPTORS = 'anonymous memory, MiB', 'open table files of RocksDB', 'other open descriptors'
+BLOCK_FILES = 'open files of blocks'
 LOGS, METADATA = 'log output, KiB per minute', 'Raft logs and metadata, MiB'
 LATENCY, BLOCKS = 'latency, ms', 'blocks on disks, MiB'
 # A series has grown if it exceeds its earlier level times the factor, plus the constant.
 # The speed of a shared machine varies. RocksDB frees its write-ahead logs in large steps.
 # Each of its flushes adds some 30 table files, which stay until the next compaction.
-TOLERANCES = {MEMORY: (1.2, 8), TABLE_FILES: (2, 32), DESCRIPTORS: (1.2, 8), LOGS: (1.5, 2),
+# A block server caches 256 open files for each of its two disks, and each read or write has one more. So their limit is fixed.
+TOLERANCES = {MEMORY: (1.2, 8), TABLE_FILES: (2, 32), BLOCK_FILES: (0, 2 * 256 + 16), DESCRIPTORS: (1.2, 8), LOGS: (1.5, 2),
               METADATA: (1.2, 128), BLOCKS: (1.5, 64), LATENCY: (2, 5)}
 
 
@@ -53,7 +55,7 @@ class Timeline:
                     if memory and (name := name_program(words)) and (name, host) != ('eggsfuse', site.clients[-1]):
                         self.add(MEMORY, f'{name} on {host.name}', int(memory[1]) / 2**10)
                         counts = Counter(classify_descriptors(process))
-                        for measure in TABLE_FILES, DESCRIPTORS:
+                        for measure in TABLE_FILES, BLOCK_FILES, DESCRIPTORS:
                             self.add(measure, f'{name} on {host.name}', counts[measure])
 
     def find_growth(self, measure, minutes):
@@ -83,10 +85,14 @@ def list_processes(host):
 
 
 def classify_descriptors(process):
-    """A deleted table file counts with the other descriptors, because its link ends with `(deleted)`."""
+    """A deleted file counts with the other descriptors, because its link ends with `(deleted)`."""
     for link in (process / 'fd').iterdir():
         with contextlib.suppress(FileNotFoundError):
-            yield TABLE_FILES if os.readlink(link).endswith('.sst') else DESCRIPTORS
+            target = os.readlink(link)
+            if target.endswith('.sst'):
+                yield TABLE_FILES
+            else:
+                yield BLOCK_FILES if re.search(r'/(blocks/\w+|packs)/[\w.-]+$', target) else DESCRIPTORS
 
 
 def name_program(words):

@@ -286,13 +286,13 @@ groups:
           advice: Type it on the hosts that `eggscli disk list` shows with errors.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsmanydisksfail
       - alert: EggsfsDiskMissing
-        expr: max by (cluster, node) (eggs_blocks_left_out_disks) > 0
+        expr: max by (cluster, node) (eggs_blocks_left_out_disks) > 0 or on (cluster) max by (cluster) (cluster_code:eggs_finding_severity:max{code="NEW_DISK_UNUSED"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: An `eggsblocks` process runs without one of its disks.
-          cause: The disk was not mounted, was empty or could not be read when the process started.
-          effect: The blocks of this disk are missing.
+          cause: The disk was not mounted, was empty, or could not be read or written when the process started.
+          effect: The cluster lacks the blocks and the space of this disk.
           command: journalctl -u 'eggsblocks@*' -g ERROR
           advice: Type it on the host of the process. Mount the disk and restart the process, or [replace the disk](disks.md).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsdiskmissing

@@ -1,6 +1,6 @@
 //! The disks of this process, each with its threads and its latest report.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -51,21 +51,29 @@ pub struct ServedDisk {
     was_slow: AtomicBool,
 }
 
-/// One place for each disk of the command line. They fill in the order in which the disks open.
+/// The disks of a block server.
 #[derive(Clone)]
-pub struct ServedDisks(Arc<[OnceLock<Arc<ServedDisk>>]>);
+pub struct ServedDisks {
+    /// One place for each disk of the command line. They fill in the order in which the disks open.
+    places: Arc<[OnceLock<Arc<ServedDisk>>]>,
+    /// The paths at which this server had no disk before its start.
+    new_paths: Arc<[PathBuf]>,
+}
 
 impl ServedDisks {
     pub fn new(disks: Vec<Disk>) -> anyhow::Result<Self> {
-        let served = Self::with_room(disks.len());
+        let served = Self::with_room(disks.len(), Vec::new());
         disks
             .into_iter()
             .try_for_each(|disk| served.add_disk(disk))?;
         Ok(served)
     }
 
-    pub(crate) fn with_room(disks: usize) -> Self {
-        Self((0..disks).map(|_| OnceLock::new()).collect())
+    pub(crate) fn with_room(disks: usize, new_paths: Vec<PathBuf>) -> Self {
+        Self {
+            places: (0..disks).map(|_| OnceLock::new()).collect(),
+            new_paths: new_paths.into(),
+        }
     }
 
     /// Serves a disk from now on. Blocks.
@@ -88,7 +96,7 @@ impl ServedDisks {
             was_slow: AtomicBool::new(false),
             disk,
         });
-        for place in &*self.0 {
+        for place in &*self.places {
             let taken = place.get_or_init(|| served.clone());
             if Arc::ptr_eq(taken, &served) {
                 break;
@@ -109,11 +117,20 @@ impl ServedDisks {
 
     /// Number of disks that are not open.
     pub(crate) fn left_out(&self) -> usize {
-        self.0.len() - self.all().count()
+        self.places.len() - self.all().count()
+    }
+
+    pub(crate) fn is_open(&self, path: &Path) -> bool {
+        self.all().any(|served| served.disk.path() == path)
+    }
+
+    /// True if a new disk is not open. The registry has never seen that disk, so cannot miss it.
+    pub(crate) fn lacks_new_disk(&self) -> bool {
+        self.new_paths.iter().any(|path| !self.is_open(path))
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<ServedDisk>> {
-        self.0.iter().map_while(OnceLock::get)
+        self.places.iter().map_while(OnceLock::get)
     }
 
     /// Ends all work, and unlocks each disk whose work has ended. A thread that hangs on one disk

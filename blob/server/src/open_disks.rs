@@ -47,13 +47,15 @@ impl ServedDisks {
     /// Returns when all disks have opened or failed, or three seconds after the last that opened.
     pub fn open(args: &Args) -> anyhow::Result<Self> {
         let known = Arc::new(Mutex::new(KnownDisks::read(&args.dir)?));
-        let (disks, (sender, outcomes)) = (Self::with_room(args.disks.len()), mpsc::channel());
         let paths = Vec::from_iter(args.disks.iter().map(|arg| args.dir.join(&arg.path)));
         if let Some((_, twice)) =
             (paths.iter().enumerate()).find(|(at, path)| paths[..*at].contains(path))
         {
             return Err(OpenError::InUse(twice.clone()).into());
         }
+        let is_new = |path: &&PathBuf| known.lock().note_of(path).is_none();
+        let disks = Self::with_room(paths.len(), paths.iter().filter(is_new).cloned().collect());
+        let (sender, outcomes) = mpsc::channel();
         let directories = Arc::new(ServerDirectories::new(args));
         for (arg, path) in args.disks.iter().zip(&paths) {
             let opener = DiskOpener {
@@ -94,7 +96,7 @@ impl ServedDisks {
             return Err(locked.map_or(none, Into::into));
         }
         for path in paths {
-            if disks.all().all(|served| served.disk.path() != path) {
+            if !disks.is_open(&path) {
                 tracing::warn!(disk = %path.display(), "starting without a disk; if it is only slow or locked, it joins later");
             }
         }

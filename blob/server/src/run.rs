@@ -176,6 +176,9 @@ async fn run_upkeep(
             probed += 1;
         }
         disks.refresh_reports();
+        if disks.lacks_new_disk() {
+            registry.note_trouble(Trouble::NewDiskLeftOut, 5 * LOOK);
+        }
         if registry.map().level.permits(&PACK_LISTS) {
             disks.update_pack_lists();
         }

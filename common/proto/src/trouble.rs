@@ -24,6 +24,8 @@ pub enum Trouble {
     MetadataDiskStalls,
     /// The witness is a collector that does not repair lost blocks.
     RepairWaits(RepairWait),
+    /// The witness was started with a disk that it has never served, and has not opened that disk.
+    NewDiskLeftOut,
 }
 
 /// How a path fails. Append only.

@@ -112,6 +112,17 @@ fn unmount_disk(cluster: &mut HandCluster) -> Result<()> {
     cluster.check_files("/meanwhile")
 }
 
+fn add_unwritable_disk(cluster: &mut HandCluster) -> Result<()> {
+    // Not even root can make a directory below a file.
+    let (obstacle, option) = (cluster.path("/disks/new", 1), "--disk hdd:/disks/new/e");
+    fs::write(&obstacle, "")?;
+    cluster.start("blocks1", option)?;
+    cluster.wait_for_status("a new disk cannot be written, or hangs, on blocks1")?;
+    fs::remove_file(obstacle)?;
+    cluster.start("blocks1", option)?;
+    cluster.wait_healthy()
+}
+
 #[test]
 fn moved_reset_and_missing_disks_are_reported_and_cost_no_redundancy() -> Result<()> {
     storage_hosts()?.with_logs(|cluster| {
@@ -120,7 +131,8 @@ fn moved_reset_and_missing_disks_are_reported_and_cost_no_redundancy() -> Result
         cluster.write_files("/old", 48, FILE_BYTES)?;
         swap_disks(cluster)?;
         reset_disks(cluster)?;
-        unmount_disk(cluster)
+        unmount_disk(cluster)?;
+        add_unwritable_disk(cluster)
     })
 }
 

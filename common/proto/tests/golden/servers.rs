@@ -500,6 +500,7 @@ fn registry_messages_are_pinned() {
                 Trouble::DiskStalls(DiskId(2)),
                 Trouble::MetadataDiskStalls,
                 Trouble::RepairWaits(RepairWait::NoSources),
+                Trouble::NewDiskLeftOut,
             ] }
             .into(),
             eggs_proto::registry::SetUsePolicy { dir: DIR, policy: Some(USE_POLICY) }.into(),

@@ -35,7 +35,7 @@ use eggs_proto::registry::HealthReport;
 use crate::ClusterView;
 
 /// The codes of all findings, those of the server included, in alphabetical order.
-pub const HEALTH_CODES: [&str; 48] = [
+pub const HEALTH_CODES: [&str; 49] = [
     "BACKUP_OLD",
     "CLOCK_SKEW",
     "CLUSTER_FULL",
@@ -67,6 +67,7 @@ pub const HEALTH_CODES: [&str; 48] = [
     "METADATA_DISK_FULL",
     "METADATA_DISK_STALLS",
     "MIRROR_BEHIND",
+    "NEW_DISK_UNUSED",
     "NODE_DOWN",
     "NO_DISKS",
     "PATH_CUT",

@@ -1,4 +1,4 @@
-//! Checks what processes and clients report: failing paths, disks that stall, repair that waits.
+//! Checks what processes and clients report: failing paths and disks, and repair that waits.
 //!
 //! **Invariant:** the report of a client changes no remedy of another finding.
 
@@ -48,6 +48,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         add("LINK_SLOW", what, affects, first.remedy());
     }
     let (mut disks, mut metadata, mut waits) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut without_new_disk = Vec::new();
     for (witness, trouble) in &view.troubles {
         match (*witness, *trouble) {
             (Witness::Process(node), Trouble::DiskStalls(disk)) => {
@@ -66,6 +67,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             {
                 waits.insert(wait);
             }
+            (Witness::Process(node), Trouble::NewDiskLeftOut) => without_new_disk.push(node),
             (Witness::Client(_), _) | (_, Trouble::Path { .. } | Trouble::RepairWaits(_)) => {}
         }
     }
@@ -95,6 +97,14 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             affects,
             Remedy::CheckDisks(*first),
         );
+    }
+    if let Some(first) = without_new_disk.first() {
+        let what = format!(
+            "a new disk cannot be written, or hangs, on {}",
+            show_list(&without_new_disk)
+        );
+        let affects = "the cluster does not use this disk; fix it, and restart its server";
+        add("NEW_DISK_UNUSED", what, affects, Remedy::ReadLog(*first));
     }
     if let Some(wait) = waits.first() {
         let (why, remedy) = explain_wait(view, *wait);

@@ -249,6 +249,13 @@ const CODES: &[Described] = &[
         action: "`eggscli mirror status` shows each mirror and its last report. If the mirror has stopped, start it again. If it runs, read its errors. If you no longer need it, type `eggscli mirror forget DIR TARGET`.",
     },
     Described {
+        code: "NEW_DISK_UNUSED",
+        severity: "degraded",
+        meaning: "A block server was started with a new disk, but cannot write to it. Often the disk still belongs to root.",
+        effect: "The server serves its other disks. The cluster does not use the new one, and `eggscli disk list` does not show it.",
+        action: "`grep -i error DIR/log/blocks3.log` shows the path and the cause. Fix the disk, or remove its `--disk` option. Then restart its `eggsblocks`.",
+    },
+    Described {
         code: "NODE_DOWN",
         severity: "degraded",
         meaning: "A metadata or registry process has sent no heartbeat for 8 seconds.",

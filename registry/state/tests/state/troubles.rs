@@ -83,6 +83,7 @@ fn a_process_reports_only_its_own_disks_and_work() {
     for (node, trouble, expected) in [
         (blocks(3), Trouble::DiskStalls(hdd(3)), Some("DISK_STALLS")),
         (blocks(2), Trouble::DiskStalls(hdd(3)), None),
+        (blocks(2), Trouble::NewDiskLeftOut, Some("NEW_DISK_UNUSED")),
         (collector, waits, Some("REPAIR_WAITS")),
         (blocks(2), waits, None),
     ] {
