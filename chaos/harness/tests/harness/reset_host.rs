@@ -3,13 +3,15 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use eggs_harness::{HandCluster, OperatorPage, eventually, until};
 
 use crate::by_hand::hosts;
 
 const PAGE: OperatorPage<'_> = OperatorPage(include_str!("../../../../docs/operate/reset-host.md"));
 const BOUND: Duration = Duration::from_secs(120);
+/// Each process may have to give up forks twice.
+const ROUNDS_MAX: usize = 12;
 const SHARDS: &[&str] = &["shard"];
 /// With the registry, no running process remembers how far host 1 had got.
 const WITH_REGISTRY: &[&str] = &["shuckle", "shard"];
@@ -91,19 +93,41 @@ fn a_reset_host_waits_for_the_newer_one_and_is_rebuilt() -> Result<()> {
     })
 }
 
+/// The first process that health names for a fork, or `None` if health is ok. Fails while the page
+/// tells the operator to wait.
+fn next_forked_process(cluster: &HandCluster) -> Result<Option<String>> {
+    let status = cluster.run("eggscli status")?.stdout;
+    if status.starts_with("health: ok") {
+        return Ok(None);
+    }
+    let is_settled = ["REPLICA_LAGGING", "NODE_DOWN"].map(|code| !status.contains(code));
+    let names = status
+        .split_once("kept on ")
+        .filter(|_| is_settled == [true; 2]);
+    let first = names.and_then(|(_, names)| names.split([',', ':']).next());
+    Ok(Some(first.context(status.clone())?.to_owned()))
+}
+
 #[test]
 fn an_operator_keeps_the_running_history_of_a_fork() -> Result<()> {
     hosts()?.with_logs(|cluster| {
         fork(cluster)?;
         let commands = PAGE.section("Keep the running history")?.commands();
-        for kind in WITH_REGISTRY {
+        for round in 0..ROUNDS_MAX {
+            // The process rejoins 256 groups, which takes minutes on a loaded machine.
+            let Some(forked) = eventually(BOUND * 3, || next_forked_process(cluster))? else {
+                break;
+            };
+            let (kind, host) = forked.split_at(forked.len() - 1);
             for mut command in commands.clone() {
-                command.line = command.line.replace("shard", kind);
-                cluster.type_command(&command, 0)?;
+                command.line = (command.line)
+                    .replace("shard@0", &format!("{kind}@{host}"))
+                    .replace("shard0", &forked)
+                    .replace(".forked", &format!(".forked{round}"));
+                cluster.type_command(&command, host.parse()?)?;
             }
         }
-        // The process rejoins 256 groups, which takes minutes on a loaded machine.
-        eventually(BOUND * 3, || cluster.run("eggscli status")?.ok())?;
+        cluster.wait_healthy()?;
         cluster.run("eggscli cat /later")?.ok().map(drop)
     })
 }

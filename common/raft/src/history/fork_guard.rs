@@ -21,7 +21,7 @@ use super::fork::{
 };
 use super::witness::ResetWitness;
 use crate::group::members::Members;
-use crate::net::PeerResponse;
+use crate::net::{AppendAnswer, PeerResponse};
 use crate::published::PublishedState as _;
 use crate::quiesce::{ElectionPolicy, PeerMonitor, PeerStatus, ReplicaView};
 use crate::storage::log::GroupLog;
@@ -135,6 +135,14 @@ impl ForkGuard {
         };
         let resets = self.voter_resets(replica.raft);
         match judge_proofs(&own, vote.leader_id.term, proof, resets) {
+            // Nothing is lost, but consensus cannot go from one leader to another within a term.
+            ForkVerdict::Follow if self.log.knows_other_leader(vote) => {
+                let next = Vote::new(
+                    vote.leader_id.term.saturating_add(1),
+                    self.monitor.node.get(),
+                );
+                PeerResponse::Append(AppendAnswer::HigherVote(next.into()))
+            }
             ForkVerdict::Follow => {
                 *self.verified.lock() = Some(vote);
                 *self.waiting_since.lock() = None;

@@ -24,6 +24,7 @@ use super::channel::{CallTimeout, PeerChannel};
 use super::checkpoint::{self, CheckpointTarget};
 use super::commit_index::{AnnouncedCommit, CommitDelay, CommitNotices, committed_end};
 use super::consensus::AppendAnswer;
+use super::server::ANSWER_TIMEOUT;
 use super::stalls::Stalls;
 use super::wire::{PeerRequest, PeerResponse};
 use crate::node::catch_up::CatchUps;
@@ -32,8 +33,9 @@ use crate::storage::state::{Checkpoint, ReclaimState, Snapshot};
 use crate::types::{TypeConfig, Vote};
 use crate::{Timing, Transport, TransportError};
 
-/// Time limit for a follower to append entries durably, once they have arrived.
-const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time limit for a follower's answer to entries, once they have arrived. The follower gives up
+/// first, because otherwise one group that hangs would fail all groups that share its frames.
+const APPEND_TIMEOUT: Duration = ANSWER_TIMEOUT.saturating_add(Duration::from_millis(500));
 /// Maximum number of concurrent checkpoint transfers to one peer.
 const CHECKPOINTS_MAX: usize = 2;
 
@@ -162,11 +164,12 @@ impl PeerClient {
 
     async fn ask_vote(
         &self,
+        vote: Vote,
         request: PeerRequest,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.call_peer(&request, option.soft_ttl()).await? {
-            PeerResponse::Vote(answer) => Ok(answer.into()),
+            PeerResponse::Vote(answer) => Ok(answer.into_response(self.target, vote)),
             other => Err(self.unexpected_response(&other)),
         }
     }
@@ -221,7 +224,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                     self.announced.record_commit(committed);
                 }
                 let impossible = || self.unexpected_response(&PeerResponse::Append(answer));
-                answer.into_result(&rpc).ok_or_else(impossible)
+                answer.into_result(self.target, &rpc).ok_or_else(impossible)
             }
             other => {
                 if matches!(other, PeerResponse::Reclaimed) {
@@ -255,7 +258,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask_vote(PeerRequest::Vote(rpc.into()), option).await
+        self.ask_vote(rpc.vote, PeerRequest::Vote(rpc.into()), option)
+            .await
     }
 
     async fn pre_vote(
@@ -263,7 +267,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask_vote(PeerRequest::PreVote(rpc.into()), option)
+        self.ask_vote(rpc.vote, PeerRequest::PreVote(rpc.into()), option)
             .await
     }
 

@@ -114,11 +114,27 @@ impl From<AppendResult<TypeConfig>> for AppendAnswer {
     }
 }
 
+/// The vote that the sender of `sent` adopts after `peer` has refused it with the vote `answered`.
+///
+/// After a fork (ADR 118), a refusal can name a later term of the sender itself, which the sender
+/// has forgotten. Raft has no such case, so openraft would keep the sender's old role, and be
+/// refused for ever. A vote for the peer in that term ends the role. It is safe, because it only
+/// keeps the sender from voting for others in that term.
+fn vote_after_refusal(sent: Vote, answered: Vote, peer: u64) -> Vote {
+    let (own, other) = (sent.leader_id, answered.leader_id);
+    if other.term > own.term && other.voted_for == own.voted_for {
+        Vote::new(other.term, peer)
+    } else {
+        answered
+    }
+}
+
 impl AppendAnswer {
-    /// The leader's result, which names entries of its `request`. `None` if no follower can give
-    /// this answer to that request.
+    /// The leader's result, which names entries of its `request` to `peer`. `None` if no follower
+    /// can give this answer to that request.
     pub(crate) fn into_result(
         self,
+        peer: u64,
         request: &AppendEntriesRequest<TypeConfig>,
     ) -> Option<AppendResult<TypeConfig>> {
         match self {
@@ -128,7 +144,10 @@ impl AppendAnswer {
                 let log_id = request.prev_log_id?;
                 Some(Err(AppendError::Conflict { log_id, hint: None }))
             }
-            Self::HigherVote(vote) => Some(Err(AppendError::HigherVote(vote.into()))),
+            Self::HigherVote(vote) => {
+                let vote = vote_after_refusal(request.vote, vote.into(), peer);
+                Some(Err(AppendError::HigherVote(vote)))
+            }
         }
     }
 }
@@ -188,12 +207,13 @@ impl From<VoteResponse<TypeConfig>> for VoteAnswer {
     }
 }
 
-impl From<VoteAnswer> for VoteResponse<TypeConfig> {
-    fn from(answer: VoteAnswer) -> Self {
-        Self {
-            vote: answer.vote.into(),
-            vote_granted: answer.is_granted,
-            last_log_id: answer.last_log.map(Into::into),
+impl VoteAnswer {
+    /// The response for the candidate that has asked `peer` for the vote `sent`.
+    pub(crate) fn into_response(self, peer: u64, sent: Vote) -> VoteResponse<TypeConfig> {
+        VoteResponse {
+            vote: vote_after_refusal(sent, self.vote.into(), peer),
+            vote_granted: self.is_granted,
+            last_log_id: self.last_log.map(Into::into),
         }
     }
 }
@@ -334,14 +354,14 @@ mod tests {
         ] {
             let answer = AppendAnswer::from(Ok(last));
             assert_eq!(answer, AppendAnswer::Success);
-            assert_eq!(answer.into_result(&request), Some(Ok(last)));
+            assert_eq!(answer.into_result(2, &request), Some(Ok(last)));
         }
     }
 
     #[test]
     fn partial_success_is_refused() {
         let answer = AppendAnswer::PartialSuccess(Some(log_id(7).into()));
-        assert_eq!(answer.into_result(&append(Some(6), &[7, 8])), None);
+        assert_eq!(answer.into_result(2, &append(Some(6), &[7, 8])), None);
     }
 
     #[test]
@@ -362,17 +382,37 @@ mod tests {
         let answer = AppendAnswer::from(conflict(Some(ConflictHint::new(vec![log_id(2)]))));
         assert_eq!(answer, AppendAnswer::Conflict);
         assert_eq!(
-            answer.into_result(&append(Some(6), &[7])),
+            answer.into_result(2, &append(Some(6), &[7])),
             Some(conflict(None))
         );
-        assert_eq!(answer.into_result(&append(None, &[0])), None);
+        assert_eq!(answer.into_result(2, &append(None, &[0])), None);
     }
 
     #[test]
     fn higher_vote_reaches_the_leader() {
         let refusal = Err(AppendError::HigherVote(Vote::new(4, 2)));
         let answer = AppendAnswer::from(refusal.clone());
-        assert_eq!(answer.into_result(&append(Some(6), &[])), Some(refusal));
+        assert_eq!(answer.into_result(2, &append(Some(6), &[])), Some(refusal));
+    }
+
+    #[test]
+    fn refusal_from_another_history_ends_the_role_of_the_sender() {
+        let (leader, candidate) = (Vote::new_committed(4, 1), Vote::new(4, 1));
+        for (sent, answered, adopted) in [
+            (leader, Vote::new(7, 1), Vote::new(7, 2)),
+            (leader, Vote::new_committed(7, 1), Vote::new(7, 2)),
+            (candidate, Vote::new_committed(7, 1), Vote::new(7, 2)),
+        ] {
+            assert_eq!(vote_after_refusal(sent, answered, 2), adopted);
+        }
+        for (sent, answered) in [
+            (leader, Vote::new_committed(5, 3)),
+            (candidate, candidate),
+            (candidate, Vote::new(4, 3)),
+            (candidate, Vote::new_committed(4, 3)),
+        ] {
+            assert_eq!(vote_after_refusal(sent, answered, 2), answered);
+        }
     }
 
     #[test]

@@ -24,6 +24,7 @@ pub(crate) mod wire;
 pub(crate) use checkpoint::RECEIVER_SILENCE;
 pub(crate) use client::{GroupNetwork, PeerChannels};
 pub(crate) use commit_index::CommitNotices;
+pub(crate) use consensus::AppendAnswer;
 pub(crate) use server::PeerServer;
 pub(crate) use stalls::Stalls;
 pub(crate) use wire::{

@@ -24,7 +24,7 @@ use crate::published::PublishedState as _;
 use crate::quiesce::{ElectionPolicy, PeerMonitor, WakeResult, answer_quiesce};
 
 /// Time limit for one request, so that a slow one does not delay the other responses of its frame.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit for a leader without a lease to ask a quorum for a read index. Other requests of the
 /// frame wait for it.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_millis(300);

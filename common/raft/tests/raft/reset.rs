@@ -152,6 +152,75 @@ async fn running_history_goes_on_after_the_newer_node_has_won_an_election() {
     cluster.shutdown().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_rejoins_a_leader_that_has_forgotten_a_later_term_of_its_own() {
+    let mut cluster = Cluster::start(3, GROUPS).await;
+    add_everywhere(&cluster, "early", 1).await;
+    cluster.crash(STALE).await;
+    take_snapshot(&mut cluster).await;
+    for leader in [NEWER, RESET].repeat(3) {
+        hand_over(&cluster, leader).await;
+        add_everywhere(&cluster, "lost", 1).await;
+    }
+    node(&cluster, NEWER).shutdown().await;
+    reset_without_the_newer_node(&mut cluster).await;
+    add_everywhere(&cluster, "new", 1).await;
+    hand_over(&cluster, RESET).await;
+    cluster.start_node(NEWER).await;
+    wait_for_forks(&cluster).await;
+    cluster.crash(NEWER).await;
+
+    // The newer node still has its vote for the node that leads now, in a higher term.
+    rejoin(&mut cluster, NEWER).await;
+    // Reads keep the groups awake, because a group at rest would elect another leader anyway.
+    eventually("new history on the newer node", async || {
+        for group in 0..GROUPS {
+            let _may_fail = cluster.group(RESET, group).wait_readable(within(20)).await;
+        }
+        let has_rejoined = |group| local(&cluster, NEWER, group, "new") > 0;
+        (0..GROUPS).all(has_rejoined).then_some(())
+    })
+    .await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_follows_after_two_leaders_of_a_term_have_written_nothing() {
+    // Among so many groups, some have the same term in both histories, with different leaders.
+    const IDLE_GROUPS: u16 = 24;
+    let have_leaders = async |cluster: &Cluster| {
+        for group in 0..IDLE_GROUPS {
+            let has_committed = async || {
+                let leader = cluster.group(cluster.leader(group).await, group);
+                leader.wait_readable(within(500)).await.ok()
+            };
+            eventually("leader with a majority", has_committed).await;
+        }
+    };
+    let mut cluster = Cluster::start(3, IDLE_GROUPS).await;
+    have_leaders(&cluster).await;
+    cluster.crash(STALE).await;
+    take_snapshot(&mut cluster).await;
+    have_leaders(&cluster).await;
+    reset_without_the_newer_node(&mut cluster).await;
+    have_leaders(&cluster).await;
+
+    cluster.start_node(NEWER).await;
+    for group in 0..IDLE_GROUPS {
+        eventually("replica that follows or reports a fork", async || {
+            let troubles = node(&cluster, NEWER).report().troubles;
+            let mut forks = troubles.iter().filter(|it| it.kind == TroubleKind::Forked);
+            let leader = cluster.group(cluster.leader(group).await, group).status();
+            let follows = leader.leader == Some(node_id(NEWER))
+                || (leader.progress.get(&node_id(NEWER)))
+                    .is_some_and(|newer| newer.matched == leader.last_log);
+            (follows || forks.any(|it| it.group.0 == group)).then_some(())
+        })
+        .await;
+    }
+    cluster.shutdown().await;
+}
+
 /// The lost history and the new one have these numbers of entries.
 async fn keeps_the_newer_replica(lost: u64, new: u64) {
     let mut cluster = Cluster::start(3, GROUPS).await;

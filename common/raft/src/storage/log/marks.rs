@@ -94,6 +94,21 @@ impl GroupLog {
         (own.leader_id == vote.leader_id && !self.is_forked()).then_some(proof)
     }
 
+    /// True if this replica has seen another leader in the term of `leader`, which only a reset
+    /// makes possible. A start marks a leader's own vote as not won, so the log has to tell that.
+    pub(crate) fn knows_other_leader(&self, leader: Vote) -> bool {
+        let term = leader.leader_id.term;
+        // The log comes first, because a vote is stored before the entries of its leader.
+        let has_entry = self
+            .ends()
+            .1
+            .is_some_and(|last| last.leader_id.term == term);
+        self.tail.lock().vote.is_some_and(|own| {
+            let is_other = own.leader_id.term == term && own.leader_id != leader.leader_id;
+            is_other && (own.committed || has_entry)
+        })
+    }
+
     fn prove_entry(&self, index: u64) -> io::Result<EntryProof> {
         let traced = || self.marks.terms.lock().term_at(index);
         let held = |term: u64, hash| {
