@@ -93,19 +93,20 @@ fn a_reset_host_waits_for_the_newer_one_and_is_rebuilt() -> Result<()> {
     })
 }
 
-/// The first process that health names for a fork, or `None` if health is ok. Fails while the page
-/// tells the operator to wait.
-fn next_forked_process(cluster: &HandCluster) -> Result<Option<String>> {
+/// What health says about forks, or `None` if health is ok. The finding lags behind a restart, so
+/// this fails until it differs from the `treated` one, and counts all groups that are not whole.
+fn next_fork_finding(cluster: &HandCluster, treated: &str) -> Result<Option<String>> {
     let status = cluster.run("eggscli status")?.stdout;
     if status.starts_with("health: ok") {
         return Ok(None);
     }
-    let is_settled = ["REPLICA_LAGGING", "NODE_DOWN"].map(|code| !status.contains(code));
-    let names = status
-        .split_once("kept on ")
-        .filter(|_| is_settled == [true; 2]);
-    let first = names.and_then(|(_, names)| names.split([',', ':']).next());
-    Ok(Some(first.context(status.clone())?.to_owned()))
+    let report = cluster.json("meta status")?;
+    let groups = report["groups"].as_array().context("no groups")?;
+    let not_whole = groups.iter().filter(|group| group["whole"] != true).count();
+    let beginning = format!("GROUP_FORKED (down): {not_whole} group");
+    let is_next = |line: &&str| line.contains(&beginning) && *line != treated;
+    let finding = status.lines().find(is_next).context(status.clone())?;
+    Ok(Some(finding.to_owned()))
 }
 
 #[test]
@@ -113,16 +114,21 @@ fn an_operator_keeps_the_running_history_of_a_fork() -> Result<()> {
     hosts()?.with_logs(|cluster| {
         fork(cluster)?;
         let commands = PAGE.section("Keep the running history")?.commands();
+        let mut treated = String::new();
         for round in 0..ROUNDS_MAX {
             // The process rejoins 256 groups, which takes minutes on a loaded machine.
-            let Some(forked) = eventually(BOUND * 3, || next_forked_process(cluster))? else {
+            let Some(finding) = eventually(BOUND * 3, || next_fork_finding(cluster, &treated))?
+            else {
                 break;
             };
+            treated = finding;
+            let (_, names) = treated.split_once("kept on ").context("no names")?;
+            let forked = names.split([',', ':']).next().context("no name")?;
             let (kind, host) = forked.split_at(forked.len() - 1);
             for mut command in commands.clone() {
                 command.line = (command.line)
                     .replace("shard@0", &format!("{kind}@{host}"))
-                    .replace("shard0", &forked)
+                    .replace("shard0", forked)
                     .replace(".forked", &format!(".forked{round}"));
                 cluster.type_command(&command, host.parse()?)?;
             }
