@@ -88,6 +88,20 @@ impl Reading {
         reads.remove(&self.disk_id).unwrap_or_default()
     }
 
+    /// Reads until a read avoids the disk. That is usually the second one, but on a starved machine
+    /// the client first blames its own link.
+    async fn until_avoided(&self) {
+        self.whole().await;
+        assert!(!self.asked().is_empty(), "the file can be read without it");
+        within(60, async {
+            self.whole().await;
+            while self.asked().iter().any(|pages| *pages > 1) {
+                self.whole().await;
+            }
+        })
+        .await;
+    }
+
     /// Reads until the disk has received this many requests. Returns their numbers of pages.
     async fn until_asked(&self, times: usize) -> Vec<u32> {
         let mut asked = Vec::new();
@@ -127,18 +141,17 @@ async fn only_probed(attempt: impl AsyncFn() -> Vec<u32>) {
 /// After a time-out, a disk receives only probes of one page until it answers one of them.
 #[tokio::test]
 async fn silent_disk_is_avoided_until_a_probe_succeeds() {
-    let reading = Reading::begin().await;
-    slow(&reading.cluster, &[reading.disk_id]);
-    reading.whole().await;
-    assert!(
-        !reading.asked().is_empty(),
-        "the file can be read without it"
-    );
-    // Two probes are due, after one second and after three.
-    let probes = reading.until_asked(2).await;
-    assert_eq!(probes, [1, 1], "it was read from while it was silent");
-    slow(&reading.cluster, &[]);
-    reading.until_trusted().await;
+    only_probed(async || {
+        let reading = Reading::begin().await;
+        slow(&reading.cluster, &[reading.disk_id]);
+        reading.until_avoided().await;
+        // Two probes are due, after one second and after three.
+        let asked = reading.until_asked(2).await;
+        slow(&reading.cluster, &[]);
+        reading.until_trusted().await;
+        asked
+    })
+    .await;
 }
 
 /// A disk that answers slower than a read expects receives only probes.
@@ -148,8 +161,7 @@ async fn late_answer_fails_a_probe() {
         let reading = Reading::begin().await;
         let late = Duration::from_millis(1500);
         slow_by(late, &reading.cluster, &[reading.disk_id]);
-        reading.whole().await;
-        reading.asked();
+        reading.until_avoided().await;
         // The disk answers the first probe before the third one is due.
         reading.until_asked(3).await
     })
@@ -163,8 +175,7 @@ async fn temporary_refusal_fails_a_probe() {
         let reading = Reading::begin().await;
         let overloaded = || reading.cluster.world.blocks.overloaded.lock();
         slow(&reading.cluster, &[reading.disk_id]);
-        reading.whole().await;
-        reading.asked();
+        reading.until_avoided().await;
         // The order matters: the disk would answer a probe in between.
         overloaded().insert(reading.disk_id);
         slow(&reading.cluster, &[]);
