@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use eggs_client::{Client, ClientConfig};
 use eggs_harness::{ClusterOptions, ExtraMount, TestCluster, eventually};
-use eggs_proto::{InodeId, Name};
+use eggs_proto::{InodeId, LONG_LEASE_MS, Name};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rand::SeedableRng as _;
 use rand::seq::SliceRandom as _;
@@ -222,6 +222,8 @@ fn samples_keep_their_budgets_while_another_host_writes_into_a_parent() -> Resul
 #[test]
 fn a_stat_costs_no_more_on_a_thousand_hosts_than_on_eight() -> Result<()> {
     const STATS: usize = 20;
+    /// A host relies on a long lease for this time. It needs one for each of two directories.
+    const RENEWAL_PERIOD: Duration = Duration::from_millis(LONG_LEASE_MS / 10 * 9);
     let cluster = TestCluster::start(ClusterOptions::small())?;
     upload(&cluster, "/data", &["sample".into()])?;
     let (data, sample) = (Name::new("data")?, Name::new("sample")?);
@@ -245,7 +247,8 @@ fn a_stat_costs_no_more_on_a_thousand_hosts_than_on_eight() -> Result<()> {
         anyhow::Ok(host.lookup(dir, &sample).await?)
     };
     // Each host stats in turn, so the time between two stats exceeds a short lease.
-    let cost_of_stat = |hosts: &[Client]| {
+    let demand_only_renewals = |hosts: &[Client]| {
+        let began = Instant::now();
         let queries = count_queries(&cluster, || {
             for _ in 0..STATS {
                 let round = stream::iter(hosts).map(stat).buffer_unordered(16);
@@ -254,16 +257,19 @@ fn a_stat_costs_no_more_on_a_thousand_hosts_than_on_eight() -> Result<()> {
             }
             Ok(())
         })?;
-        anyhow::Ok(queries as f64 / (STATS * hosts.len()) as f64)
+        let renewals = began.elapsed().div_duration_f64(RENEWAL_PERIOD).ceil();
+        // Without long leases, each stat would cost two queries. A slow run must not excuse that.
+        let limit = (2.0 * renewals).min(STATS as f64 / 2.0);
+        let (count, each) = (hosts.len(), queries as f64 / hosts.len() as f64);
+        eprintln!("{count} hosts: {each:.2} queries of {limit} for {STATS} stats");
+        ensure!(each <= limit, "{count} hosts: {each} > {limit}");
+        Ok(())
     };
     std::thread::sleep(WAIT_FOR_LONG_LEASES);
-    eventually(Duration::from_secs(300), || {
-        let (few, many) = (cost_of_stat(&hosts[..8])?, cost_of_stat(&hosts)?);
-        eprintln!("queries for a stat: {few:.2} on 8 hosts, {many:.2} on 1,000");
-        // Each host renews two leases every 4.5 seconds, which a round may or may not include.
-        ensure!(many <= few.max(4.0 / STATS as f64), "{many} > {few}");
-        Ok(())
-    })?;
+    // The first attempt of a host also pays for getting its long leases.
+    for hosts in [&hosts[..8], &hosts] {
+        eventually(Duration::from_secs(300), || demand_only_renewals(hosts))?;
+    }
 
     fs::write(cluster.mount().join("data/sample"), "longer content")?;
     for host in &hosts {
