@@ -222,6 +222,8 @@ fn samples_keep_their_budgets_while_another_host_writes_into_a_parent() -> Resul
 #[test]
 fn a_stat_costs_no_more_on_a_thousand_hosts_than_on_eight() -> Result<()> {
     const STATS: usize = 20;
+    /// The budget of a host for all its stats. Without long leases, each stat would cost two.
+    const QUERIES_MAX: f64 = 4.0;
     /// A host relies on a long lease for this time. It needs one for each of two directories.
     const RENEWAL_PERIOD: Duration = Duration::from_millis(LONG_LEASE_MS / 10 * 9);
     let cluster = TestCluster::start(ClusterOptions::small())?;
@@ -258,8 +260,8 @@ fn a_stat_costs_no_more_on_a_thousand_hosts_than_on_eight() -> Result<()> {
             Ok(())
         })?;
         let renewals = began.elapsed().div_duration_f64(RENEWAL_PERIOD).ceil();
-        // Without long leases, each stat would cost two queries. A slow run must not excuse that.
-        let limit = (2.0 * renewals).min(STATS as f64 / 2.0);
+        // A slow attempt meets more renewals, but must not raise the budget.
+        let limit = (2.0 * renewals).min(QUERIES_MAX);
         let (count, each) = (hosts.len(), queries as f64 / hosts.len() as f64);
         eprintln!("{count} hosts: {each:.2} queries of {limit} for {STATS} stats");
         ensure!(each <= limit, "{count} hosts: {each} > {limit}");
