@@ -104,7 +104,6 @@ write_release() {
     eggscli quota set /data --bytes 1G
     eggscli access identity issue reader reader.secret --root /data:ro --valid-for 3650d
     fill_tree
-    fill_newer_formats
     eggscli cp /data/deep/er/coded /data/shared
     eggscli snapshot create /data first
     eggscli snapshot digest /data first >digest.txt
@@ -112,6 +111,7 @@ write_release() {
     eggscli mirror keygen mirror.key
     eggscli mirror /data s3://bucket/plain
     eggscli mirror /data s3://bucket/encrypted --key-file mirror.key
+    fill_newer_formats # after the mirror, because an encrypted copy of its large file would not compress
     rm cluster/mnt/data/inline
     describe_tree data >tree.txt
     list_interfaces | sort -u >interfaces.txt
