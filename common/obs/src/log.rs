@@ -28,7 +28,7 @@ enum LogFormat {
 /// The options for the log of a program that serves requests.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct LogOptions {
-    /// Log each request that takes at least this long, with its trace id
+    /// Log requests that take at least this long, with their trace ids; at most ten in ten seconds
     #[arg(long, value_name = "DURATION", default_value = "1s", env = "EGGS_SLOW_AFTER", value_parser = parse_duration)]
     slow_after: Duration,
     #[command(flatten)]
