@@ -9,8 +9,9 @@ from datetime import datetime, timezone
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-# Tests and benchmarks write these, so they are no part of the source. `make check` checks them.
-SOURCE = ["--", ":!docs/develop/test-results.md", ":!docs/benchmarks", ":!README.md"]
+# These pages change after the tests of a release, so they are no part of the source. Tests and
+# benchmarks write the first three, and the changelog gets its date. `make check` checks them.
+SOURCE = ["--", ":!docs/develop/test-results.md", ":!docs/benchmarks", ":!README.md", ":!CHANGELOG.md"]
 
 
 def run_git(*words):
