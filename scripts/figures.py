@@ -220,6 +220,10 @@ SYSTEMS = {"EggsFS": "eggs", "MooseFS": "mfs", "CephFS": "ceph", "local disk": "
 S3_SERVERS = {"EggsFS": "eggs", "SeaweedFS": "seaweedfs", "MinIO": "minio"}
 S3_JOBS = ["large upload", "large download", "GET of 110 KB", "listing"]
 MAIN_JOBS = [
+    "training: epoch, cold",
+    "training: save from 16 ranks",
+    "training: load by 16 ranks, cold",
+    "training: sample mapped files, cold",
     "save model",
     "load model, cold",
     "write samples",
