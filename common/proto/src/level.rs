@@ -167,6 +167,12 @@ pub const CONTENT_TIMES: Feature = Feature {
     since: FeatureLevel(2),
 };
 
+/// A new leader of the registry keeps stale processes and disks stale, until it hears of them.
+pub const LASTING_SILENCE: Feature = Feature {
+    name: "silence that outlasts a leader",
+    since: FeatureLevel(2),
+};
+
 /// The levels that a program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelRange {

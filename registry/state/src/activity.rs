@@ -12,7 +12,7 @@ use eggs_proto::{InodeId, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::record::ClusterRecord;
-use crate::tables::{self, ACTIVITY, CLUSTER};
+use crate::tables::{self, ACTIVITY};
 
 /// Most clients that the registry names: the busiest ones.
 pub const LISTED_CLIENTS_MAX: usize = 1000;
@@ -89,7 +89,7 @@ impl ClusterActivity {
 
     /// Reads the present load; `None` if the leader has not proposed one lately.
     pub fn read(store: &dyn StoreRead) -> Result<Option<Self>, Fault> {
-        let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+        let cluster = ClusterRecord::read(store)?;
         let record: Option<ActivityRecord> = tables::get(store, ACTIVITY, ())?;
         let recent = record.filter(|record| cluster.time.ms_since(record.time) < AGE_MS_MAX);
         Ok(recent.map(|record| record.activity))

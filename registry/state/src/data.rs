@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::ClusterRecord;
 use crate::schemes;
-use crate::tables::{self, CLUSTER, DAMAGE, DATA};
+use crate::tables::{self, DAMAGE, DATA};
 
 /// A write that found no room counts for so long, unless room appears. In observed time.
 const NO_ROOM_MS: u64 = 600_000;
@@ -128,7 +128,7 @@ impl DataView {
         let shards = damaged_shards(store)?;
         let lost = LostDisks::from_map(map);
         let counted = shards.iter().filter(|shard| shard.lost_disks == lost);
-        let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+        let cluster = ClusterRecord::read(store)?;
         let (reported_ms, mut unreachable) = record.unreachable.clone();
         if cluster.observed_ms.saturating_sub(reported_ms) >= UNREACHABLE_MS {
             unreachable.clear();

@@ -12,7 +12,7 @@ use eggs_proto::{DiskId, Epoch, GroupId, GroupInfo, MapChanges, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::record::{ClusterRecord, GroupRecord, LevelRecord, NodeRecord};
-use crate::tables::{self, CLUSTER, FILL_LOG, GROUPS, LEVEL, MAP_LOG, NODES};
+use crate::tables::{self, FILL_LOG, GROUPS, LEVEL, MAP_LOG, NODES};
 use crate::{disks, view};
 
 /// A log keeps so many epochs. A peer that is further behind gets the whole map.
@@ -74,7 +74,7 @@ pub fn map_changes(
     known: Epoch,
     known_fills: Option<Epoch>,
 ) -> Result<Option<MapChanges>, Fault> {
-    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    let cluster = ClusterRecord::read(store)?;
     let fills = known_fills.map(|known| (FILL_LOG, known, cluster.fill_epoch));
     let mut changed = BTreeSet::new();
     for (log, known, current) in [(MAP_LOG, known, cluster.epoch)].into_iter().chain(fills) {
@@ -113,7 +113,7 @@ pub fn named_entries(
 }
 
 fn read_entries(store: &dyn StoreRead, entries: BTreeSet<MapEntry>) -> Result<MapChanges, Fault> {
-    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    let cluster = ClusterRecord::read(store)?;
     let level: Option<LevelRecord> = tables::get(store, LEVEL, ())?;
     let mut changes = MapChanges {
         epoch: cluster.epoch,

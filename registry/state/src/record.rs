@@ -1,6 +1,6 @@
 //! Stored values. Their encoding is part of the on-disk format.
 
-use eggs_machine::Stored;
+use eggs_machine::{Fault, Store, StoreRead, Stored, StoredNumber};
 use eggs_proto::registry::SpaceReport;
 use eggs_proto::settings::ClusterSettings;
 use eggs_proto::upgrade::ProgramVersion;
@@ -11,6 +11,7 @@ use eggs_proto::{
 use serde::{Deserialize, Serialize};
 
 use crate::DiskStanding;
+use crate::tables::{self, CLUSTER, STALE_BEFORE};
 
 /// Counters and clocks of the whole cluster; stored once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,9 +34,31 @@ pub(crate) struct ClusterRecord {
     pub fill_epoch: Epoch,
     /// Observed time until which no disk can become stale. 0 after a change of a disk.
     pub states_valid_ms: u64,
+    /// A process or disk that was last seen before this observed time was already stale when the
+    /// present term began. The value has a row of its own, because 0.3.0 reads the other fields.
+    #[serde(skip)]
+    pub stale_before_ms: u64,
 }
 
 impl ClusterRecord {
+    pub(crate) fn read(store: &dyn StoreRead) -> Result<Self, Fault> {
+        let StoredNumber(stale_before_ms) =
+            tables::get(store, STALE_BEFORE, ())?.unwrap_or_default();
+        Ok(Self {
+            stale_before_ms,
+            ..tables::get(store, CLUSTER, ())?.unwrap_or_default()
+        })
+    }
+
+    /// Notes which processes and disks are stale now, so that the next term keeps them stale.
+    pub(crate) fn keep_stale(&mut self, store: &mut dyn Store) {
+        // In a term that is shorter than the limit, nothing has become stale.
+        if self.is_stale(self.term_since_ms) {
+            self.stale_before_ms = self.observed_ms - self.stale_ms;
+            tables::put(store, STALE_BEFORE, (), &StoredNumber(self.stale_before_ms));
+        }
+    }
+
     /// The date of a last heartbeat, moved back if the date has stepped back since. Otherwise a
     /// dead disk would look recently seen, and its blocks would not be rebuilt.
     pub(crate) fn last_seen(&self, recorded: Time, seen_ms: u64) -> Time {
@@ -43,11 +66,15 @@ impl ClusterRecord {
         recorded.min(Time(self.time.0.saturating_sub(silent_ms)))
     }
 
-    /// Milliseconds of observed time since `seen_ms`, counted from the start of the leader's term
-    /// at the earliest.
+    /// Milliseconds of observed time since `seen_ms`. A silence that had not reached its limit
+    /// under an earlier leader counts only from the start of the present term.
     pub(crate) fn silent_ms(&self, seen_ms: u64) -> u64 {
-        self.observed_ms
-            .saturating_sub(seen_ms.max(self.term_since_ms))
+        let since_ms = if seen_ms < self.stale_before_ms {
+            seen_ms
+        } else {
+            seen_ms.max(self.term_since_ms)
+        };
+        self.observed_ms.saturating_sub(since_ms)
     }
 
     /// Returns true if that silence exceeds the limit.
@@ -302,6 +329,7 @@ mod tests {
         let node = NodeId::new(ProcessRole::Shard, 2);
         let cluster = ClusterRecord {
             states_valid_ms: 9,
+            stale_before_ms: 0,
             epoch: Epoch(1),
             time: Time(2),
             observed_ms: 3,

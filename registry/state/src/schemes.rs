@@ -16,7 +16,7 @@ use eggs_proto::{ClusterMap, FeatureLevel, PolicySet, SHARED_DOMAINS, Scheme, St
 
 use crate::data::DataRecord;
 use crate::record::{ClusterRecord, LevelRecord, SchemeRecord};
-use crate::tables::{self, CLUSTER, LEVEL, SCHEMES};
+use crate::tables::{self, LEVEL, SCHEMES};
 
 /// What the schemes in use need from the disks of a class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ pub(crate) fn read_root_policies(
     store: &dyn StoreRead,
     record: &DataRecord,
 ) -> Result<(PolicySet, Topology), Fault> {
-    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    let cluster = ClusterRecord::read(store)?;
     let disks = crate::disks::list(store)?.into_iter();
     let map = ClusterMap {
         disks: disks.map(|(id, it)| it.to_info(id, &cluster)).collect(),

@@ -99,6 +99,8 @@ declare_tables! {
     JOBS = 65, "registry_jobs";
     /// Directory → its policy on use.
     TRACKED_TREES = 66, "registry_tracked_trees";
+    /// [`crate::record::ClusterRecord::stale_before_ms`] under the empty key, from level 2 on.
+    STALE_BEFORE = 67, "registry_stale_before";
 }
 
 pub(crate) trait TableKey: Copy {

@@ -38,7 +38,7 @@ pub(crate) struct Transaction<'a> {
 
 impl<'a> Transaction<'a> {
     pub(crate) fn begin(store: &'a mut dyn Store, clocks: ApplyContext) -> Result<Self, Fault> {
-        let cluster = tables::get(store, tables::CLUSTER, ())?.unwrap_or_default();
+        let cluster = ClusterRecord::read(store)?;
         Ok(Self {
             store,
             cluster,

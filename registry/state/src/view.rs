@@ -21,8 +21,8 @@ use crate::record::{
     SchemeRecord, SpaceRecord, SuccessorRecord,
 };
 use crate::tables::{
-    self, CLIENT_IDENTITIES, CLUSTER, GROUPS, INCARNATIONS, KEYS, LEVEL, MEMBERS, METRICS, NODES,
-    PROGRAMS, QUOTAS, SCHEMES, SPACE, SUCCESSORS,
+    self, CLIENT_IDENTITIES, GROUPS, INCARNATIONS, KEYS, LEVEL, MEMBERS, METRICS, NODES, PROGRAMS,
+    QUOTAS, SCHEMES, SPACE, SUCCESSORS,
 };
 use crate::{ClassNeeds, DiskStanding, GROUPS_MAX, SCHEME_AGAIN_MS, disks, schemes};
 
@@ -75,7 +75,7 @@ pub struct ClusterView {
 
 impl ClusterView {
     pub fn read(store: &dyn StoreRead) -> Result<Self, Fault> {
-        let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+        let cluster = ClusterRecord::read(store)?;
         let mut view = Self::default();
         view.map.epoch = cluster.epoch;
         view.map.fill_epoch = cluster.fill_epoch;
@@ -188,7 +188,7 @@ pub fn space_of(store: &dyn StoreRead, node: NodeId) -> Result<Option<SpaceRepor
 /// Returns true if these schemes should be noted: one is new, or its last use was noted more than
 /// [`SCHEME_AGAIN_MS`] ago.
 pub fn schemes_need_note(store: &dyn StoreRead, in_use: &[SchemeInUse]) -> Result<bool, Fault> {
-    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    let cluster = ClusterRecord::read(store)?;
     for used in in_use {
         let known: Option<SchemeRecord> = tables::get(store, SCHEMES, *used)?;
         let known = known.map(|record| record.last_used.plus_ms(SCHEME_AGAIN_MS));
@@ -201,7 +201,7 @@ pub fn schemes_need_note(store: &dyn StoreRead, in_use: &[SchemeInUse]) -> Resul
 
 /// The level of the cluster, and the programs of all registered processes.
 pub fn upgrade_status(store: &dyn StoreRead) -> Result<UpgradeStatus, Fault> {
-    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    let cluster = ClusterRecord::read(store)?;
     let level: LevelRecord = tables::get(store, LEVEL, ())?.unwrap_or_default();
     let mut processes = Vec::new();
     for (node, record) in tables::list::<NodeId, NodeRecord>(store, NODES)? {
@@ -220,19 +220,19 @@ pub fn upgrade_status(store: &dyn StoreRead) -> Result<UpgradeStatus, Fault> {
 
 /// Epoch and date, without reading the whole state.
 pub fn map_version(store: &dyn StoreRead) -> Result<(Epoch, Time), Fault> {
-    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    let cluster = ClusterRecord::read(store)?;
     Ok((cluster.epoch, cluster.time))
 }
 
 /// The epoch of the map, and the version of the fill levels of disks.
 pub fn map_epochs(store: &dyn StoreRead) -> Result<(Epoch, Epoch), Fault> {
-    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    let cluster = ClusterRecord::read(store)?;
     Ok((cluster.epoch, cluster.fill_epoch))
 }
 
 /// For how long leaders have accepted heartbeats. No jump of the date moves this time.
 pub fn observed_time(store: &dyn StoreRead) -> Result<Time, Fault> {
-    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    let cluster = ClusterRecord::read(store)?;
     Ok(Time(cluster.observed_ms))
 }
 
@@ -290,7 +290,7 @@ fn nodes_by_silence(
     store: &dyn StoreRead,
     silence_ms: impl std::ops::RangeBounds<u64>,
 ) -> Result<Vec<(NodeId, SocketAddr)>, Fault> {
-    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    let cluster = ClusterRecord::read(store)?;
     let mut nodes = tables::list::<NodeId, NodeRecord>(store, NODES)?;
     nodes.retain(|(node, record)| {
         node.role() != ProcessRole::Gc && silence_ms.contains(&cluster.silent_ms(record.seen_ms))

@@ -1,8 +1,9 @@
 //! What the registry may conclude from the heartbeats that were committed.
 //!
 //! A second account of silence, kept by process and disk in the simplest way: it grows while a
-//! leader listens, and ends with a heartbeat from where the disk is, with a registration, or with a
-//! new leader. Whoever was silent for too long is stale, nobody else.
+//! leader listens, and ends with a heartbeat from where the disk is, or with a registration. A new
+//! leader ends a silence that is still short, and at the level of 0.3.0 any silence. Whoever was
+//! silent for too long is stale, nobody else.
 
 use std::collections::BTreeMap;
 
@@ -53,12 +54,14 @@ impl Heard {
     }
 
     /// Says how many heartbeats came from where a disk is not any more.
-    pub fn observe(&mut self, observation: &Observation) -> u64 {
+    pub fn observe(&mut self, observation: &Observation, is_first_level: bool) -> u64 {
         let silence = self.processes.values_mut();
         let silence = silence.chain(self.disks.values_mut().map(|disk| &mut disk.silent_ms));
         for silent_ms in silence {
             if self.term != observation.term {
-                *silent_ms = 0;
+                if is_first_level || *silent_ms <= observation.stale_ms {
+                    *silent_ms = 0;
+                }
             } else if observation.elapsed_ms <= ELAPSED_MS_MAX {
                 *silent_ms += observation.elapsed_ms;
             }

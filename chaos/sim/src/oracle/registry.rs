@@ -5,6 +5,7 @@ use eggs_proto::{DiskState, decode};
 use eggs_registry_state::{ClusterView, RegistryChange, RegistryCommand, RegistryOutcome};
 
 use super::heartbeats::Heard;
+use crate::cluster::ClusterShape;
 use crate::coverage::label;
 use crate::world::World;
 
@@ -50,7 +51,7 @@ impl World {
                 self.violate(|| "nobody changes members, lacks space or is timed here".into());
             }
             RegistryCommand::Observe(observation) => {
-                if heard.observe(observation) > 0 {
+                if heard.observe(observation, self.shape == ClusterShape::FirstLevel) > 0 {
                     let late = "registry: a heartbeat from where a disk was before";
                     self.coverage.hit(late);
                 }

@@ -104,7 +104,7 @@ pub fn lost_processes(store: &dyn StoreRead) -> Result<Vec<LostProcess>, Fault> 
 
 /// Makes the next map newer than each one of a lost majority, so that clients prefer it.
 pub(crate) fn skip_epochs(store: &mut dyn Store) -> Result<(), Fault> {
-    let mut cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    let mut cluster = ClusterRecord::read(store)?;
     cluster.epoch = Epoch(cluster.epoch.0.saturating_add(EPOCHS_SKIPPED));
     cluster.fill_epoch = Epoch(cluster.fill_epoch.0.saturating_add(EPOCHS_SKIPPED));
     tables::put(store, CLUSTER, (), &cluster);

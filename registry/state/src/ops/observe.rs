@@ -8,16 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::registry::{DiskFigures, ProcessReport};
-use eggs_proto::{DiskId, DiskState, GroupId, NodeId};
+use eggs_proto::{DiskId, DiskState, GroupId, LASTING_SILENCE, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::disk_latency::DiskLatency;
 use crate::fill_level::FillChange;
 use crate::heard_processes::checksum_of;
 use crate::map_log::MapEntry;
-use crate::record::{DiskRecord, GroupRecord, NodeRecord};
+use crate::record::{DiskRecord, GroupRecord, LevelRecord, NodeRecord};
 use crate::replicas::HandoverRecord;
-use crate::tables::{self, DISKS, GROUPS, NODES};
+use crate::tables::{self, DISKS, GROUPS, LEVEL, NODES};
 use crate::transaction::Transaction;
 use crate::{ELAPSED_MS_MAX, disks, redundancy_guard};
 
@@ -25,7 +25,7 @@ use crate::{ELAPSED_MS_MAX, disks, redundancy_guard};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Observation {
     /// The leader's Raft term. The first observation of a term restarts the silence of every
-    /// process.
+    /// process that is not stale yet.
     pub term: u64,
     /// Milliseconds on the leader's monotonic clock since its last observation; 0 in its first.
     pub elapsed_ms: u64,
@@ -46,7 +46,7 @@ pub(crate) fn observe_heartbeats(
     tx: &mut Transaction<'_>,
     heard: &Observation,
 ) -> Result<(), Fault> {
-    advance_time(tx, heard);
+    advance_time(tx, heard)?;
     let unchanged = heard.unchanged.iter().map(|node| (*node, None));
     let changed = heard.heartbeats.iter().map(|it| (it.node, Some(it)));
     let mut heartbeats = LatestHeartbeats::new();
@@ -71,10 +71,16 @@ pub(crate) fn observe_heartbeats(
     Ok(())
 }
 
-/// Advances observed time. A new leader has received no heartbeats yet, so every silence restarts
-/// with its term.
-fn advance_time(tx: &mut Transaction<'_>, heard: &Observation) {
+/// Advances observed time. Processes need time to find a new leader, so their silence restarts with
+/// its term. But an election is no sign of life, so whatever is stale stays stale.
+fn advance_time(tx: &mut Transaction<'_>, heard: &Observation) -> Result<(), Fault> {
     let cluster = &mut tx.cluster;
+    if cluster.term != heard.term {
+        let LevelRecord { level, .. } = tables::get(tx.store, LEVEL, ())?.unwrap_or_default();
+        if level.permits(&LASTING_SILENCE) {
+            cluster.keep_stale(tx.store);
+        }
+    }
     if (cluster.term, cluster.stale_ms) != (heard.term, heard.stale_ms) {
         cluster.states_valid_ms = 0;
     }
@@ -85,6 +91,7 @@ fn advance_time(tx: &mut Transaction<'_>, heard: &Observation) {
     } else if heard.elapsed_ms <= ELAPSED_MS_MAX || planted(Bug::OutageCountsAsSilence) {
         cluster.observed_ms = cluster.observed_ms.saturating_add(heard.elapsed_ms);
     }
+    Ok(())
 }
 
 fn note_process(

@@ -1,7 +1,8 @@
 //! Silent disks become stale, and recover with their next report. Only observed time counts.
 
-use eggs_proto::registry::{ProcessReport, SetDiskState};
-use eggs_proto::{DiskId, DiskState, GroupId};
+use eggs_proto::registry::{ProcessReport, ReportProgram, SetDiskState};
+use eggs_proto::upgrade::ProgramVersion;
+use eggs_proto::{DiskId, DiskState, FeatureLevel, GroupId, LevelRange};
 use eggs_registry_state::{ELAPSED_MS_MAX, RegistryCommand};
 
 use crate::support::{
@@ -48,6 +49,54 @@ fn new_leader_restarts_the_silence_timers() {
     assert_eq!(state(&registry, hdd(0)), DiskState::Active);
     registry.seconds(1, &[blocks_heartbeat(1)]);
     assert_eq!(state(&registry, hdd(0)), DiskState::Stale);
+    assert_eq!(state(&registry, hdd(1)), DiskState::Active);
+}
+
+/// Two hosts in a cluster of this level. The second one has become stale.
+fn one_stale(level: u32) -> Registry {
+    let mut registry = Registry::new();
+    let (oldest, newest) = (FeatureLevel::FIRST, FeatureLevel(level));
+    for index in 0..2 {
+        let program = ProgramVersion {
+            version: "test".into(),
+            levels: LevelRange { oldest, newest },
+        };
+        let node = blocks(index);
+        registry
+            .command(&ReportProgram { node, program }.into())
+            .unwrap();
+        registry.register(blocks_registration(index));
+    }
+    registry.observe(0, vec![blocks_heartbeat(0), blocks_heartbeat(1)]);
+    registry.seconds(9, &[blocks_heartbeat(0)]);
+    assert_eq!(state(&registry, hdd(1)), DiskState::Stale);
+    registry
+}
+
+#[test]
+fn new_leaders_neither_revive_nor_bury_a_host() {
+    let mut registry = one_stale(2);
+    // The first host is silent for exactly the limit, and then finds none of the new leaders.
+    registry.seconds(8, &[]);
+    let epoch = registry.epoch();
+    for _ in 0..3 {
+        registry.term += 1;
+        registry.observe(0, vec![]);
+        registry.seconds(5, &[]);
+        let up = [0, 1].map(|index| registry.view().is_up(blocks(index)));
+        assert_eq!(up, [true, false]);
+        assert_eq!(registry.epoch(), epoch, "no disk has changed its state");
+    }
+    registry.seconds(1, &[blocks_heartbeat(1)]);
+    assert_eq!(state(&registry, hdd(1)), DiskState::Active);
+}
+
+/// Replicas of 0.3.0 apply the same log, and have to come to the same state.
+#[test]
+fn new_leader_at_the_first_level_restarts_every_silence() {
+    let mut registry = one_stale(1);
+    registry.term += 1;
+    registry.observe(0, vec![]);
     assert_eq!(state(&registry, hdd(1)), DiskState::Active);
 }
 
