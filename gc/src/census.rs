@@ -101,7 +101,8 @@ pub(crate) async fn census_loop(client: &Client, args: &Args, wakeups: &Wakeups)
         let until = Instant::now() + pause;
         let examined = u32::try_from(census.examined).unwrap_or(u32::MAX);
         let now = Some((census.shards, states.clone()));
-        if is_alarmed && now != before {
+        // Even without an alarm, health may show a cause for waiting that has just ended.
+        if now != before {
             wakeups.repair.notify_one();
         }
         before = now;
@@ -118,11 +119,8 @@ pub(crate) async fn census_loop(client: &Client, args: &Args, wakeups: &Wakeups)
     .await;
 }
 
-/// The disks that are not active.
 fn disk_states(client: &Client) -> Vec<(DiskId, DiskState)> {
     let map = client.map();
     let states = map.disks.iter().map(|info| (info.disk_id, info.state));
-    states
-        .filter(|(_, state)| *state != DiskState::Active)
-        .collect()
+    states.collect()
 }
