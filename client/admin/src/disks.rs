@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
-use eggs_client::Client;
+use eggs_client::{Client, ClientError};
 use eggs_proto::registry::{Latency, SetDiskState};
-use eggs_proto::{ClusterMap, DiskId, DiskInfo, DiskState, FailureDomainId, StorageClass};
+use eggs_proto::{ClusterMap, DiskId, DiskInfo, DiskState, FailureDomainId, Refusal, StorageClass};
 use itertools::Itertools as _;
 use serde::Serialize;
 
@@ -90,10 +90,17 @@ pub async fn set_disk_state(
     state: DiskState,
 ) -> AdminResult<ChangeReceipt> {
     let changed = client.call_registry(SetDiskState { disk_id, state }).await;
+    if let Err(ClientError::Refused(Refusal::NotFound)) = changed {
+        return Err(unknown_disk_error(disk_id));
+    }
     changed.context(format!("set the state of disk {disk_id}"))?;
     let receipt = ChangeReceipt::new(format!("disk {disk_id} is {}", show_state(state)));
     let receipt = receipt.with_value("disk_id", disk_id.to_string());
     Ok(receipt.with_value("state", state))
+}
+
+pub(crate) fn unknown_disk_error(disk: DiskId) -> AdminError {
+    AdminError::Rejected(format!("there is no disk {disk}; see `eggscli disk list`"))
 }
 
 impl DiskReport {

@@ -9,7 +9,7 @@ use eggs_proto::{ClusterMap, DiskId, DiskState, InodeId, PolicySet, ShardId, Sto
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 
-use crate::disks::{DiskReport, set_disk_state};
+use crate::disks::{DiskReport, set_disk_state, unknown_disk_error};
 use crate::error::{AdminResult, ErrorContext as _, reject};
 use crate::format::size::show_size;
 use crate::format::{show_list, to_strings};
@@ -79,10 +79,8 @@ pub async fn drain_disks(
     let client = &session.client;
     let (map, mut classes) = (fetch_map(client).await?, BTreeSet::new());
     for &disk in disks {
-        match map.disk(disk) {
-            Some(info) => classes.insert(info.class),
-            None => reject!("there is no disk {disk}; see `eggscli disk list`"),
-        };
+        let info = map.disk(disk).ok_or_else(|| unknown_disk_error(disk))?;
+        classes.insert(info.class);
     }
     for class in classes.into_iter().filter(|_| !options.force) {
         let needs = DrainNeeds::fetch(client, &map, disks, class).await?;

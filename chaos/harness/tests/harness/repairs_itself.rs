@@ -113,6 +113,9 @@ fn drained_and_rotten_blocks_are_rebuilt() -> Result<()> {
     drain.extend(disks.iter().map(String::as_str));
     let without_secret = cluster.cli(&["disk", "set", &disks[0], "no_write"])?;
     assert!(!without_secret.status.success());
+    let unknown = cluster.operate("disk set 00000000000000ab no_write");
+    let refusal = format!("{:#}", unknown.unwrap_err());
+    assert!(refusal.contains("there is no disk"), "{refusal}");
     let told = cluster.cli(&drain)?.ok()?;
     assert!(told.contains("can be taken away"), "{told}");
     until("the drained disks are empty", TIMEOUT, || {
