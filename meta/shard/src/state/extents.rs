@@ -79,9 +79,11 @@ impl ShardState<'_> {
         file: InodeId,
         record: &ExtentRecord,
     ) -> Result<(), Fault> {
-        if cfg!(any(test, debug_assertions)) {
-            let old = self.read().extent(file, record.extent.offset);
-            assert!(matches!(old, Ok(None)), "an extent of {file} is known");
+        let offset = record.extent.offset;
+        if cfg!(any(test, debug_assertions)) && self.read().extent(file, offset)?.is_some() {
+            return Err(Fault::Damaged(format!(
+                "{file} already has an extent at {offset}"
+            )));
         }
         self.put_extent_over(file, None, record)
     }

@@ -93,8 +93,12 @@ impl ShardState<'_> {
     }
 
     /// Writes a new inode that is no draft. The caller knows that it does not exist yet.
-    pub(crate) fn put_fresh_inode(&mut self, id: InodeId, record: &InodeRecord) {
-        self.write_inode(id, None, record);
+    pub(crate) fn put_fresh_inode(
+        &mut self,
+        id: InodeId,
+        record: &InodeRecord,
+    ) -> Result<(), Fault> {
+        self.write_inode(id, None, record).map(drop)
     }
 
     /// Writes an inode over the record that the caller has read. Also updates the dentry that
@@ -105,7 +109,7 @@ impl ShardState<'_> {
         old: Option<&InodeRecord>,
         record: &InodeRecord,
     ) -> Result<(), Fault> {
-        let stored = self.write_inode(id, old, record);
+        let stored = self.write_inode(id, old, record)?;
         self.replace_flash_rows([old, Some(&*stored)].map(|side| flash_rows(id, side)))?;
         self.list_draft(id, old, Some(record))?;
         self.list_held(id, old, record);
@@ -121,15 +125,15 @@ impl ShardState<'_> {
         id: InodeId,
         old: Option<&InodeRecord>,
         record: &'r InodeRecord,
-    ) -> Cow<'r, InodeRecord> {
-        if cfg!(any(test, debug_assertions)) {
-            let there = self.read().inode(id);
-            assert!(matches!(&there, Ok(there) if there.as_ref() == old), "{id}");
+    ) -> Result<Cow<'r, InodeRecord>, Fault> {
+        // Either the caller is wrong, or a damaged counter has issued the id twice.
+        if cfg!(any(test, debug_assertions)) && self.read().inode(id)?.as_ref() != old {
+            return Err(Fault::Damaged(format!("{id} has an unexpected record")));
         }
         self.account_inode(id, old, Some(record));
         let record = with_stored_parents(old, record);
         self.put(keys::INODES, &keys::inode(id), &*record);
-        record
+        Ok(record)
     }
 
     /// Writes a file or symlink.

@@ -33,7 +33,7 @@ impl Operation for MakeSubdirectory {
         parent.replace_existing(state, name, Replace::Never)?;
         let attributes = state.inherit_attributes(inode, self.attributes, &parent)?;
         let record = DirectoryRecord::new(attributes, parent.id, None);
-        state.put_fresh_inode(inode, &InodeRecord::Directory(record));
+        state.put_fresh_inode(inode, &InodeRecord::Directory(record))?;
         parent.enter_inode(state, name, inode)?;
         parent.close(state)?;
         let created = state.name_time;

@@ -23,7 +23,7 @@ impl Operation for CreateDirectory {
                 let parent = Ownership::from(&self.attributes).with_acl(&self.default_acl.0);
                 let attributes = state.inherit_from(self.dir, self.attributes, &parent)?;
                 let record = DirectoryRecord::new(attributes, self.parent, Some(self.transaction));
-                state.put_fresh_inode(self.dir, &InodeRecord::Directory(record));
+                state.put_fresh_inode(self.dir, &InodeRecord::Directory(record))?;
                 Ok(())
             }
             Some(InodeRecord::Directory(known)) if known.made_by == Some(self.transaction) => {

@@ -30,7 +30,7 @@ impl Operation for CreateFile {
             )
         };
         let cached = CachedAttributes::from_file(&record);
-        state.put_fresh_inode(inode, &InodeRecord::File(record));
+        state.put_fresh_inode(inode, &InodeRecord::File(record))?;
         dir.replace_existing(state, &self.name, self.replace)?;
         dir.enter_with_cached(state, &self.name, inode, Some(cached))?;
         dir.close(state)?;
