@@ -83,12 +83,12 @@ impl Ownership {
     }
 
     pub fn permits(&self, identity: &ClientIdentity, used: DirectoryUse) -> bool {
-        let needed = match used {
-            DirectoryUse::Search => EXECUTE,
-            DirectoryUse::List => READ | EXECUTE,
-            DirectoryUse::Change => WRITE | EXECUTE,
-        };
-        self.grants(identity, needed)
+        match used {
+            DirectoryUse::Search => self.grants(identity, EXECUTE),
+            // Linux checks these two apart, so they may come from different groups of an ACL.
+            DirectoryUse::List => self.grants_each(identity, &[READ, EXECUTE]),
+            DirectoryUse::Change => self.grants(identity, WRITE | EXECUTE),
+        }
     }
 
     pub fn is_readable_by(&self, identity: &ClientIdentity) -> bool {
@@ -112,13 +112,15 @@ impl Ownership {
         self.mode & STICKY != 0 && !identity.may_own(self.uid)
     }
 
-    /// An owner has all rights: it can change the mode, and its open files outlast a `chmod`.
     fn grants(&self, identity: &ClientIdentity, rights: u32) -> bool {
-        identity.may_own(self.uid)
-            || identity
-                .uids
-                .iter()
-                .any(|uid| self.grants_to(*uid, &identity.gids, rights))
+        self.grants_each(identity, &[rights])
+    }
+
+    /// Returns true if one user of the identity passes each of these checks. An owner has all
+    /// rights: it can change the mode, and its open files outlast a `chmod`.
+    fn grants_each(&self, identity: &ClientIdentity, checks: &[u32]) -> bool {
+        let passes = |uid| (checks.iter()).all(|it| self.grants_to(uid, &identity.gids, *it));
+        identity.may_own(self.uid) || identity.uids.iter().copied().any(passes)
     }
 
     /// Returns true if a user who is not the owner has all of these rights, as in `0o6` for `rw-`.
