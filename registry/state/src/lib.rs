@@ -6,8 +6,8 @@
 //!
 //! The registry measures how long a process has been silent in *observed time*: the milliseconds on
 //! the leader's monotonic clock during which that leader accepted heartbeats. So an outage of the
-//! registry, a new leader or a jump of a wall clock makes no process stale. Only a heartbeat or a
-//! registration ends staleness.
+//! registry, a new leader or a jump of a wall clock makes no process stale. From feature level 2
+//! on, only a heartbeat or a registration ends staleness. At level 1, an election ends it too.
 //!
 //! For each disk, the registry stores both the state that an operator has set and the state that it
 //! observes. Clients see the combination of the two: [`DiskStanding::effective_state`].

@@ -74,7 +74,7 @@ pub fn map_changes(
     known: Epoch,
     known_fills: Option<Epoch>,
 ) -> Result<Option<MapChanges>, Fault> {
-    let cluster = ClusterRecord::read(store)?;
+    let cluster = ClusterRecord::read_counters(store)?;
     let fills = known_fills.map(|known| (FILL_LOG, known, cluster.fill_epoch));
     let mut changed = BTreeSet::new();
     for (log, known, current) in [(MAP_LOG, known, cluster.epoch)].into_iter().chain(fills) {

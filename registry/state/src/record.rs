@@ -46,8 +46,13 @@ impl ClusterRecord {
             tables::get(store, STALE_BEFORE, ())?.unwrap_or_default();
         Ok(Self {
             stale_before_ms,
-            ..tables::get(store, CLUSTER, ())?.unwrap_or_default()
+            ..Self::read_counters(store)?
         })
+    }
+
+    /// Reads the epochs and clocks with one lookup. The result cannot tell who is stale.
+    pub(crate) fn read_counters(store: &dyn StoreRead) -> Result<Self, Fault> {
+        Ok(tables::get(store, CLUSTER, ())?.unwrap_or_default())
     }
 
     /// Notes which processes and disks are stale now, so that the next term keeps them stale.

@@ -188,7 +188,7 @@ pub fn space_of(store: &dyn StoreRead, node: NodeId) -> Result<Option<SpaceRepor
 /// Returns true if these schemes should be noted: one is new, or its last use was noted more than
 /// [`SCHEME_AGAIN_MS`] ago.
 pub fn schemes_need_note(store: &dyn StoreRead, in_use: &[SchemeInUse]) -> Result<bool, Fault> {
-    let cluster = ClusterRecord::read(store)?;
+    let cluster = ClusterRecord::read_counters(store)?;
     for used in in_use {
         let known: Option<SchemeRecord> = tables::get(store, SCHEMES, *used)?;
         let known = known.map(|record| record.last_used.plus_ms(SCHEME_AGAIN_MS));
@@ -220,19 +220,19 @@ pub fn upgrade_status(store: &dyn StoreRead) -> Result<UpgradeStatus, Fault> {
 
 /// Epoch and date, without reading the whole state.
 pub fn map_version(store: &dyn StoreRead) -> Result<(Epoch, Time), Fault> {
-    let cluster = ClusterRecord::read(store)?;
+    let cluster = ClusterRecord::read_counters(store)?;
     Ok((cluster.epoch, cluster.time))
 }
 
 /// The epoch of the map, and the version of the fill levels of disks.
 pub fn map_epochs(store: &dyn StoreRead) -> Result<(Epoch, Epoch), Fault> {
-    let cluster = ClusterRecord::read(store)?;
+    let cluster = ClusterRecord::read_counters(store)?;
     Ok((cluster.epoch, cluster.fill_epoch))
 }
 
 /// For how long leaders have accepted heartbeats. No jump of the date moves this time.
 pub fn observed_time(store: &dyn StoreRead) -> Result<Time, Fault> {
-    let cluster = ClusterRecord::read(store)?;
+    let cluster = ClusterRecord::read_counters(store)?;
     Ok(Time(cluster.observed_ms))
 }
 
