@@ -1,11 +1,11 @@
 //! Blocks of a silent disk are rebuilt while nothing else happens in the cluster, and although one
-//! of two collectors dies.
+//! of two collectors dies. If no disk can take the blocks, health says so.
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use eggs_harness::{
-    ClusterOptions, ImpatientCollector, TestCluster, check_files, until, write_files,
+    ClusterOptions, ImpatientCollector, TestCluster, check_files, eventually, until, write_files,
 };
 use serde_json::Value;
 
@@ -51,4 +51,27 @@ fn a_quiet_cluster_rebuilds_the_blocks_of_a_silent_disk() -> Result<()> {
         })
     })
     .map(drop)
+}
+
+#[test]
+fn health_says_why_repair_waits_until_a_host_is_added() -> Result<()> {
+    crate::by_hand::storage_hosts()?.with_logs(|cluster| {
+        cluster.set_options("gc", "--repair-after 1s --repair-every 500ms");
+        cluster.start_all(3, "20M=1+2")?;
+        cluster.write_files("/data", 2, 1_500_000)?;
+
+        // Each of the other two hosts has one of the three copies already.
+        cluster.kill(&["blocks2"]);
+        cluster.wait_for_status("repair waits, because no working disk may take")?;
+
+        cluster.start("blocks3", "")?;
+        eventually(BOUND, || {
+            let status = cluster.run("eggscli status")?.stdout;
+            let is_repaired = cluster.json("gc status")?["files"] == 0;
+            ensure!(is_repaired && !status.contains("REPAIR_WAITS"), "{status}");
+            Ok(())
+        })?;
+        cluster.kill(&["blocks0", "blocks1"]);
+        cluster.check_files("/data")
+    })
 }
